@@ -52,6 +52,7 @@ def build_issuer(node: NodeParts) -> None:
     )
     invites = node.identity.issuer_service.invites
     invites.has_ended = lambda secret: node.kinds.invites.has_ended(secret)
+    invites.confirmed_ms = lambda now_ms: min(now_ms, node.retention.confirmed_ms())
     node.identity.last_contact = LastContact(core)
     node.identity.renewal = RecordRenewal(core, node.signers, node.keyring)
     node.identity.renewal.finish_rotations()

@@ -81,7 +81,9 @@ def build_life_cycle(node: NodeParts) -> None:
     node.graph = GraphIndexer(folder, node.store, node.trust, node.log, core.hidden)
     node.graph.cutoffs_ms = node.retention.cutoffs_ms
     node.graph.has_due_expiries = node.facades.storage.has_due_expiries
-    node.claim_names = ClaimNames(node.home.path, node.log, core.policies.is_retired)
+    node.claim_names = ClaimNames(
+        node.home.path, node.log, core.policies.is_retired, node.retention.confirmed_ms
+    )
     node.key_outcomes = Outcomes(node.store)
     node.key_order = KeyOrder(node)
     node.lives = Lives(node.graph, node.retention, node.key_order)

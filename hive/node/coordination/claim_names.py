@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hive.files import replace_file
+from hive.node import clocks
 from hive.node.reporting.logs import Log
 from hive.protocol.limits.bounded import BoundedMap
 
@@ -32,8 +33,18 @@ class _End(NamedTuple):
 class ClaimNames:
     """Each line of the file is a namespace, a name and when to drop them."""
 
-    def __init__(self, home: Path, log: Log, is_retired: Callable[[str], bool]) -> None:
-        self._path, self._log, self._is_retired = home / FILE, log, is_retired
+    def __init__(
+        self,
+        home: Path,
+        log: Log,
+        is_retired: Callable[[str], bool],
+        confirmed_ms: Callable[[], int] = clocks.now_ms,
+    ) -> None:
+        self._path = home / FILE
+        self._log = log
+        self._is_retired = is_retired
+        self._confirmed_ms = confirmed_ms
+        """Decides which names are dropped, so that a clock that has jumped ahead loses none."""
         self._line_count = self._kept_count = 0
         """The lines in the file now, and after its last rewrite."""
 
@@ -63,7 +74,7 @@ class ClaimNames:
         self._line_count += 1
         try:
             if self._line_count > 2 * self._kept_count + _SPARE_LINES:
-                self._rewrite(now_ms)
+                self._rewrite(min(now_ms, self._confirmed_ms()))
             else:
                 with self._path.open("a", encoding="ascii") as file:
                     file.write(f"\n{json.dumps([namespace, name, end_ms])}")

@@ -84,8 +84,12 @@ class Orderer:
         elif sum(len(x.changes) + 1 for x in self._waiting.values()) < OPEN_KEY_COUNT_MAX:
             self._waiting[sender, request.nonce, request.verb] = request
 
-    def decide(self, now: Now) -> Batch:
-        """Call it only when the table holds the previous batch."""
+    def decide(self, now: Now, confirmed_ms: int | None = None) -> Batch:
+        """Call it only when the table holds the previous batch.
+
+        Requests are judged by the wall clock. With `confirmed_ms`, an entry stays in its page until
+        it has also ended by that time, so a clock that has jumped ahead drops no other claim.
+        """
         batch = Batch(self._table.position)
         self._locks = {key: x for key, x in self._locks.items() if x[1] > now.monotonic_us}
         for id, request in sorted(self._waiting.items(), key=lambda x: x[1].verb == Verb.LOCK):
@@ -94,7 +98,17 @@ class Orderer:
                 batch.replies.append((id[0], reply))
                 if request.verb != Verb.READ:
                     self._replies.put(id, reply)
+        if confirmed_ms is not None and confirmed_ms < now.wall_us // MILLISECOND_US:
+            for number, page in batch.pages.items():
+                batch.pages[number] = self._with_unconfirmed_ends(number, page, confirmed_ms)
         return batch
+
+    def _with_unconfirmed_ends(self, number: int, page: bytes, confirmed_ms: int) -> bytes:
+        """Adds back the entries that only the wall clock has dropped, as far as there is room."""
+        keys = {entry.key for entry in unpack(page)}
+        dropped = (entry for entry in unpack(self._table.pages[number]) if entry.key not in keys)
+        kept = [entry for entry in dropped if entry.is_live(confirmed_ms - ENDED_KEPT_MS)]
+        return page + pack(kept[: max(0, PAGE_ENTRY_COUNT_MAX - len(keys))])
 
     def _reply(
         self, id: _RequestId, request: OrderRequest, batch: Batch, now: Now

@@ -217,7 +217,7 @@ class Replica:
             if len(self.lease.replicas) < REPLICA_COUNT:
                 self._alive = {}
                 self._probe()
-        batch = orderer.decide(now)
+        batch = orderer.decide(now, self._core.clock.confirmed_ms(now))
         if not (batch.replies or is_heartbeat):
             return False
         if batch.pages:

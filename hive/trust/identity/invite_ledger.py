@@ -167,13 +167,17 @@ class InviteLedger:
         self._issued: dict[Digest, IssuedInvite] = {}
         self.has_ended: Callable[[bytes], bool] = lambda secret: False
         """Whether the organisation knows of a cancellation or last use that this ledger lacks."""
+        self.confirmed_ms: Callable[[int], int] = lambda now_ms: now_ms
+        """The time that has certainly passed. An invite that has expired only by the wall clock
+        works again if that clock is corrected. So it is kept while there is room, and a new invite
+        for its name still cancels it."""
 
     def issue(self, invite: Invite, now_ms: int, uses: int = 1) -> None:
         """Records a new invite. It cancels an open one for the same name, which may have gone to
         the wrong person. Raises `StateError` if the ledger is full."""
         require_sound(invite)
         _require_valid_uses(invite, uses)
-        self._drop(lambda each: now_ms > each.invite.not_after_ms)
+        self._drop_expired(now_ms, uses)
         replaced = self._open_for(invite.name, invite.kind, now_ms) if invite.name else []
         if not self._has_room(uses, self._issued.values()):
             kept = [x for x in self._issued.values() if not x.is_cancelled and x not in replaced]
@@ -194,7 +198,7 @@ class InviteLedger:
         if id in self._issued:
             self._issued[id] = self._issued[id].merged(received)
         elif now_ms <= received.invite.not_after_ms:
-            self._drop(lambda issued: now_ms > issued.invite.not_after_ms)
+            self._drop_expired(now_ms, received.uses_max)
             if self._has_room(received.uses_max, self._issued.values()):
                 self._issued[id] = received.merged(received)
 
@@ -214,8 +218,12 @@ class InviteLedger:
         rows = [1 + each.uses_max for each in issued]
         return len(rows) < self._invite_count_max and sum(rows) + 1 + uses <= ENTRY_COUNT_MAX
 
-    def _drop(self, is_dropped: Callable[[IssuedInvite], bool]) -> None:
-        self._issued = {id: each for id, each in self._issued.items() if not is_dropped(each)}
+    def _drop_expired(self, now_ms: int, uses: int) -> None:
+        """Prepares for a new invite with this many uses."""
+        kept = self.unexpired(self.confirmed_ms(now_ms))
+        if not self._has_room(uses, kept):
+            kept = self.unexpired(now_ms)
+        self._issued = {issued.invite.id: issued for issued in kept}
 
     def cancel(self, name: str, kind: str, now_ms: int) -> bool:
         """Cancels the open invites of a name and kind. False if there is none."""
@@ -225,7 +233,8 @@ class InviteLedger:
         return bool(found)
 
     def _open_for(self, name: str, kind: str, now_ms: int) -> list[IssuedInvite]:
-        return [x for x in self.open(now_ms) if (x.invite.name, x.invite.kind) == (name, kind)]
+        usable = self.open(self.confirmed_ms(now_ms))
+        return [x for x in usable if (x.invite.name, x.invite.kind) == (name, kind)]
 
     def open(self, now_ms: int) -> list[IssuedInvite]:
         """The invites that can still be used, oldest first."""

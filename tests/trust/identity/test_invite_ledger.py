@@ -83,3 +83,17 @@ def test_ledger_is_bounded_and_expired_invites_make_room() -> None:
         ),
         NOW_MS + 2 * DAY_MS,
     )
+
+
+@pytest.mark.parametrize(("count_max", "is_kept"), [(2, True), (1, False)])
+def test_a_clock_that_is_years_ahead_drops_invites_only_from_a_full_ledger(
+    count_max: int, is_kept: bool
+) -> None:
+    issued = InviteLedger(count_max)
+    issued.confirmed_ms = lambda now_ms: NOW_MS
+    issued.issue(invite(), NOW_MS)
+    later_ms = NOW_MS + 1_000 * DAY_MS
+    other = invite(secret=b"t" * 32, name="third")
+    other = dataclasses.replace(other, not_before_ms=later_ms, not_after_ms=later_ms + DAY_MS)
+    issued.issue(other, later_ms)
+    assert isinstance(issued.spend(sealed(), NOW_MS), Honoured) == is_kept
