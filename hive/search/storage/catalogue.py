@@ -147,7 +147,7 @@ class Catalogue:
         self._index(slot, row)
         for origin in row.origins:
             self._inherit_revisions(origin, delta_id)
-        for revision in self._revisions.get(delta_id, ()):
+        for revision in self._revisions_of(delta_id):
             self._link(revision, slot)
         if row.target:
             self._revisions.setdefault(row.target, []).append(slot)
@@ -166,7 +166,7 @@ class Catalogue:
         live = self.written_by(filter.as_of_ms, live)
         found = live.copy()
         found[self._with_role(Role.INVALIDATE)] = False
-        if self._revisions and not filter.include_superseded:
+        if self._has_revisions and not filter.include_superseded:
             found[self._targets(live, Role.SUPERSEDE)] = False
             found[self._targets(live, Role.REMOVE)] = False
             found[self._with_role(Role.REMOVE)] = False
@@ -256,7 +256,7 @@ class Catalogue:
         """
         times = self._table[CREATED : UNTIL + 1]
         times = times[:, : self._count] if slots is None else times.take(slots, axis=1)
-        if self._revisions and len(endings := self._revising(known, Role.INVALIDATE)):
+        if self._has_revisions and len(endings := self._revising(known, Role.INVALIDATE)):
             places = self._column(TARGET)[endings]
             if slots is not None:
                 is_wanted = np.isin(places, slots)
@@ -373,7 +373,7 @@ class Catalogue:
         """The slots that invalidate the memory with this id and slot."""
         return [
             each
-            for each in self._revisions.get(id, ())
+            for each in self._revisions_of(id)
             if self._table[ROLE, each] == Role.INVALIDATE and self._table[TARGET, each] == slot
         ]
 
@@ -474,11 +474,19 @@ class Catalogue:
         ]
 
     def _inherit_revisions(self, origin: bytes, delta_id: bytes) -> None:
-        if revisions := self._revisions.get(origin):
+        if revisions := self._revisions_of(origin):
             known = self._revisions.get(delta_id, ())
             self._revisions[delta_id] = sorted({*known, *revisions})
 
     # Lookups, which `SegmentedCatalogue` replaces.
+
+    @property
+    def _has_revisions(self) -> bool:
+        return bool(self._revisions)
+
+    def _revisions_of(self, id: bytes) -> Sequence[int]:
+        """The ascending slots of the updates and invalidations that target this id."""
+        return self._revisions.get(id, ())
 
     def _author_number(self, org: bytes, author: bytes) -> int:
         number = self._author_numbers.setdefault((org, author), len(self._authors))

@@ -8,6 +8,7 @@ from itertools import chain, pairwise
 from typing import Final, NamedTuple, TypeAlias
 
 import numpy as np
+from numpy.lib.stride_tricks import sliding_window_view
 from numpy.typing import NDArray
 
 Slots: TypeAlias = NDArray[np.uint16]
@@ -111,6 +112,17 @@ class Dictionary:
         """The rest of each value with this prefix, and its slots."""
         for number in range(*map(self.rank, prefix_range(prefix))):
             yield self.value(number)[len(prefix) :], self._slots_of(number).tolist()
+
+    def fixed_items(self, prefix: bytes, length: int) -> tuple[NDArray[np.uint8], Slots]:
+        """`items` as two arrays with a row for each slot. Values of another length are left out."""
+        text, offsets, starts, slots = self.arrays
+        first, end = map(self.rank, prefix_range(prefix))
+        numbers = np.arange(first, end).repeat(np.diff(starts[first : end + 1]))
+        fits = offsets[numbers + 1] - offsets[numbers] == len(prefix) + length
+        if not fits.any():
+            return np.zeros((0, length), dtype=np.uint8), slots[:0]
+        values = sliding_window_view(text, length)[offsets[numbers[fits]] + len(prefix)]
+        return values, slots[starts[first] : starts[end]][fits]
 
     def pairs(self) -> Pairs:
         text = self._text.tobytes()

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import accumulate, groupby
 
 import numpy as np
+from numpy.typing import NDArray
 
 from hive.memory.queries.where import Clause, Condition
 from hive.search.backend import Attributes, Role, key_from_order, key_order, key_order_end
@@ -24,6 +25,7 @@ from hive.search.storage.catalogue import (
     ID,
     NEXT,
     NONE,
+    ROLE,
     TARGET,
     UNINDEXED,
     Catalogue,
@@ -33,6 +35,7 @@ from hive.search.storage.catalogue import (
     label_hash,
     labels_of,
 )
+from hive.search.storage.contents import DELTA_ID_BYTES
 from hive.search.storage.dictionary import (
     Dictionary,
     GrowingDictionary,
@@ -42,6 +45,7 @@ from hive.search.storage.dictionary import (
     prefix_range,
 )
 from hive.search.storage.fields import clause_mask
+from hive.search.storage.segments.revisions import SealedRevisions
 from hive.search.storage.segments.segment import Segment, hash_of_key, renumbered
 
 
@@ -62,7 +66,7 @@ class SegmentedCatalogue(Catalogue):
         self._followed = array("q", self._link_keys(live).tobytes())
         """Includes every slot that has a `NEXT`."""
         self._unindexed = array("q", np.flatnonzero(self._labelled(UNINDEXED, [""])).tobytes())
-        self._link_revisions()
+        self._link_revisions(live)
         self._update_order()
 
     def use_segments(self, segments: Sequence[Segment]) -> None:
@@ -96,7 +100,9 @@ class SegmentedCatalogue(Catalogue):
         return found
 
     def with_id_prefixes(self, ids: Collection[bytes]) -> Integers:
-        wanted = np.unique(id_prefixes(ids))
+        return self._with_prefixes(np.unique(id_prefixes(ids)))
+
+    def _with_prefixes(self, wanted: Integers) -> Integers:
         first = self._offsets[-1]
         found = [np.flatnonzero(np.isin(self._column(ID)[first:], wanted, kind="sort")) + first]
         for offset, segment in self._placed:
@@ -149,14 +155,22 @@ class SegmentedCatalogue(Catalogue):
         self._table[NEXT, followed] = slots[1:][is_followed]
         return followed
 
-    def _link_revisions(self) -> None:
-        for slot, target in self._sealed_values(Prefix.TARGET):
-            self._revisions.setdefault(target, []).append(slot)
+    def _link_revisions(self, live: Mask) -> None:
+        """Those of the segments stay in arrays, because an old namespace has very many."""
+        self._sealed = SealedRevisions(self._placed, live)
+        slots = self._with_prefixes(self._sealed.target_prefixes())
+        revisions, targets = self._sealed.edges(slots, self._sealed_ids(slots))
+        has_org = np.array([org != b"" for org, _ in self._authors], dtype=np.bool_)
+        owners = self._column(AUTHOR)
+        is_valid = (owners[revisions] == owners[targets]) & has_org[owners[targets]]  # as `_link`
+        is_valid &= self._column(ROLE)[targets] != Role.INVALIDATE.value
+        self._table[TARGET, revisions[is_valid]] = targets[is_valid]
         for slot, origin in sorted(self._sealed_values(Prefix.ORIGIN)):
             self._inherit_revisions(origin, self._sealed_id(slot))
         for slot in self.with_id_prefixes(self._revisions).tolist():
             for revision in self._revisions.get(self._sealed_id(slot), ()):
-                self._link(revision, slot)
+                if slot > self._table[TARGET, revision]:
+                    self._link(revision, slot)
 
     def _sealed_values(self, prefix: bytes) -> Iterator[tuple[int, bytes]]:
         for offset, segment in self._placed:
@@ -166,6 +180,14 @@ class SegmentedCatalogue(Catalogue):
     def _sealed_id(self, slot: int) -> bytes:
         offset, segment = self._placed[bisect_right(self._offsets, slot) - 1]
         return segment.delta_id(slot - offset)
+
+    def _sealed_ids(self, slots: Integers) -> NDArray[np.void]:
+        """The slots must be ascending."""
+        parts = zip(
+            self._placed, np.split(slots, slots.searchsorted(self._offsets[1:])), strict=False
+        )
+        ids = (segment.ids_at(own - offset) for (offset, segment), own in parts)
+        return np.concatenate([np.zeros(0, dtype=f"V{DELTA_ID_BYTES}"), *ids])
 
     # Changes.
 
@@ -227,6 +249,15 @@ class SegmentedCatalogue(Catalogue):
         return self._versions[owner, key_hash]
 
     # Lookups. Their results may include forgotten rows.
+
+    @property
+    def _has_revisions(self) -> bool:
+        return bool(self._revisions or self._sealed)
+
+    def _revisions_of(self, id: bytes) -> Sequence[int]:
+        sealed = self._sealed.of(id)
+        later = self._revisions.get(id, ())
+        return sorted({*sealed, *later}) if sealed else later
 
     def _with_role(self, role: Role) -> Integers:
         return np.array(self._by_role[role])
