@@ -19,6 +19,7 @@ READS: Final = frozenset(
         "import_erased",
         "import_history",
         "import_links",
+        "import_rows",
         "import_states",
         "key_prefixes",
         "kg_contradictions",

@@ -45,14 +45,15 @@ def unchanged_files(
         file: source.id
         for file, name in files.items()
         if (source := sources.at(hash_path(location_of(file)))).id in history.fingerprints
-        if source.id in history.checked and not history.unfinished(source.id)
+        if source.id in history.checked
         if history.fingerprints[source.id].file == _fingerprint(file, name, encoding)
         if not source.author or source.path == hash_path(real_path(file))
     }
     states = history.state_digests(list(same.values()))
     reports = {}
     for file, id in same.items():
-        if (last := history.fingerprints[id]).records == states[id]:
+        last = history.fingerprints[id]
+        if last.records == states[id] and not history.unfinished(id):
             changed = history.count_changed_in_hive(id)
             reports[file] = Report(known=last.item_count - changed, changed_in_hive=changed)
     return reports

@@ -16,7 +16,7 @@ import mmap
 import os
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -158,11 +158,19 @@ class ImportLog:
                 if not (line := file.readline()):
                     return
                 offset += len(line)
-                if line.startswith(prefix):
-                    name, _, rest = line.decode("ascii", "replace").partition(" ")
-                    content, _, digest = rest.rstrip("\n").rpartition(" ")
-                    if (block := Block(name, content)).digest == digest:
-                        yield block, offset
+                if line.startswith(prefix) and (block := _block_in(line)):
+                    yield block, offset
+
+    def read_at(self, offsets: Sequence[int], namespace: str) -> Iterator[tuple[Block, int]]:
+        """The first block after each offset, as in `read`, unless it has been erased."""
+        if not offsets:
+            return
+        with self.path.open("rb") as file:
+            for offset in offsets:
+                file.seek(offset)
+                block = next(filter(None, map(_block_in, file)), None)
+                if block and block.namespace == namespace:
+                    yield block, file.tell()
 
     def first_match(self, pattern: re.Pattern[bytes]) -> str:
         """The pattern's group, or nothing. It is much faster than `read`, and checks no block."""
@@ -268,6 +276,13 @@ def hashed_names(name: str) -> list[str]:
     """Of a file's name in sources, and of the folders in that name."""
     parts = name.split("/")
     return [hash_name("/".join(parts[: count + 1])) for count in range(len(parts))]
+
+
+def _block_in(line: bytes) -> Block | None:
+    name, _, rest = line.decode("ascii", "replace").partition(" ")
+    content, _, digest = rest.rstrip("\n").rpartition(" ")
+    block = Block(name, content)
+    return block if digest and block.digest == digest else None
 
 
 def _lines(blocks: Iterable[Block]) -> bytes:

@@ -83,6 +83,7 @@ def test_an_agent_reaches_only_the_history_of_its_namespaces(served, monkeypatch
             "import_states",
             "import_links",
             "import_erased",
+            "import_rows",
         ):
             with pytest.raises(NotPermitted):
                 agent.call(operation, namespace="home/other")

@@ -67,8 +67,17 @@ class HistoryPage(TypedDict):
     has_other_writers: NotRequired[
         Annotated[bool, "Another organisation has written to the namespace. Set on the first page."]
     ]
+    is_outline: NotRequired[Annotated[bool, "The blocks lack what `import_rows` returns."]]
     federation: str
     regions: Annotated[list[str], "Where the namespace may be stored; empty for anywhere."]
+
+
+class RowsPage(TypedDict):
+    """The blocks that list the rows of some sources."""
+
+    blocks: list[str]
+    cursor: Annotated[str, "Continues the listing; empty on the last page."]
+    sources: Annotated[list[str], "Those that may have a row with one of the `digests`."]
 
 
 class HistoryAdded(TypedDict):
@@ -129,25 +138,37 @@ def readable_namespace(call: Call, namespace: str | None) -> str:
 
 @operation(agents=True, read_only=True, needs=RECALL, is_tool=False, cost=Cost.NAMESPACE)
 async def import_history(
-    call: Call, namespace: Namespace = None, cursor: Cursor = ""
+    call: Call,
+    namespace: Namespace = None,
+    cursor: Cursor = "",
+    outline: Annotated[bool, "Leave out the rows, if `import_rows` can return them."] = False,
 ) -> HistoryPage:
     """Read a namespace's import history, without the digests that `import_erased` looks up."""
     name = readable_namespace(call, namespace)
     call.disclose(name)
     if not cursor:
         await _await_other_imports(call)
-    key = await call.shared.cursors.key(call.node, "import-history", call.agent, name)
-    position = open_cursor(key, cursor) if cursor else b""
-    own = call.node.own.peer  # each node of a pool has the blocks in its own order
-    offset = int.from_bytes(position[:8]) if position[8:] == own else 0
-    blocks = ImportLog(call.node.home.path).read(
-        offset, name, await call.node.kinds.erasures.gaps()
-    )
+    node = call.node
+    key = await call.shared.cursors.key(node, "import-history", call.agent, name)
+    offset = _offset_in(call, key, cursor)
+    log = ImportLog(node.home.path)
+    is_outline = False
+    if outline and not node.pool:  # another node of a pool may answer the next call
+        async with node.kinds.imports.indexed(name) as (index, end):
+            is_outline = bool(cursor) or index.agents_from is None
+            blocks = log.read_at(index.outline(offset), name)
+    if not is_outline:
+        blocks = log.read(offset, name, await node.kinds.erasures.gaps())
     found, has_more = await trio.to_thread.run_sync(_page_of, blocks)
+    if is_outline and not has_more:
+        cursor = _cursor_at(call, key, end)
+    elif found:
+        cursor = _cursor_at(call, key, found[-1][1])
     return {
         "blocks": [block.content for block, _ in found],
-        "cursor": seal_cursor(key, found[-1][1].to_bytes(8) + own) if found else cursor,
+        "cursor": cursor,
         "has_more": has_more,
+        "is_outline": is_outline,
         "now_ms": call.now_ms,
         "expired_up_to_ms": call.node.retention.expired_up_to_ms(name),
         "denied": [right for right, bit in _EDIT_RIGHTS.items() if not call.allows(bit, name)],
@@ -157,6 +178,42 @@ async def import_history(
         "federation": call.node.federation.hex(),
         "regions": list(call.node.access.rules.regions(name)),
     }
+
+
+@operation(agents=True, read_only=True, needs=RECALL, is_tool=False, cost=Cost.ANSWER)
+async def import_rows(
+    call: Call,
+    namespace: Namespace = None,
+    sources: Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX)] = (),
+    digests: Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX)] = (),
+    until: Annotated[str, Range(0, 1_024), "The last `cursor` of the outline."] = "",
+    cursor: Cursor = "",
+) -> RowsPage:
+    """Read the rows that an outline of `import_history` lacks, or find their sources."""
+    name = readable_namespace(call, namespace)
+    call.disclose(name)
+    key = await call.shared.cursors.key(call.node, "import-history", call.agent, name)
+    async with call.node.kinds.imports.indexed(name) as (index, end):
+        end = _offset_in(call, key, until) if until else end
+        offsets = index.rows(sources, _offset_in(call, key, cursor), end)
+        holders = await trio.to_thread.run_sync(index.sources_with, digests) if digests else []
+    blocks = ImportLog(call.node.home.path).read_at(offsets, name)
+    found, has_more = await trio.to_thread.run_sync(_page_of, blocks)
+    return {
+        "blocks": [block.content for block, _ in found],
+        "cursor": _cursor_at(call, key, found[-1][1]) if has_more else "",
+        "sources": holders,
+    }
+
+
+def _cursor_at(call: Call, key: bytes, offset: int) -> str:
+    return seal_cursor(key, offset.to_bytes(8) + call.node.own.peer)
+
+
+def _offset_in(call: Call, key: bytes, cursor: str) -> int:
+    """Each node of a pool has the blocks in its own order, so another one starts again."""
+    position = open_cursor(key, cursor) if cursor else b""
+    return int.from_bytes(position[:8]) if position[8:] == call.node.own.peer else 0
 
 
 async def _await_other_imports(call: Call) -> None:
@@ -346,23 +403,26 @@ async def import_links(
     order = ("hlc", "id") if is_by_time else ("row",)
     is_later = "(hlc, id) > (:after, :id)" if is_by_time else "row > :after"
     named = await paced_map(call.node.store.delta, parse_ids(versions))
-    column = "row" if versions else "subject"
-    wanted = json.dumps([held.row for held in named if held] if versions else list(subjects))
-    condition = f"{column} IN (SELECT value FROM json_each(:wanted))" if versions or subjects else 1
+    column = "row" if versions else "subject" if subjects else "origin"
 
     def select(index: GraphIndex) -> list[tuple[Any, ...]]:
         lanes = json.dumps(list(index.lanes.get(name, {}).values()))
+        wanted = {
+            "row": [held.row for held in named if held],
+            "subject": list(subjects),
+            "origin": index.origins_of.get((name, call.agent.hex()), []),
+        }
         sql = f"""SELECT {order[0]}, lower(hex(id)), subject, relation, object,
                 valid_from, valid_until, observed_by,
                 (SELECT author_name FROM origins WHERE number = origin), ends_at,
                 (SELECT lower(hex(min(i.id))) FROM invalidations i
                     WHERE i.target = l.id AND i.org = l.org AND i.space = l.space)
-            FROM links l WHERE {condition} AND {is_later}
+            FROM links l WHERE {column} IN (SELECT value FROM json_each(:wanted)) AND {is_later}
                 AND lane IN (SELECT value FROM json_each(:lanes))
                 AND (:author IS NULL
                     OR :author = (SELECT author FROM origins WHERE number = origin))
             ORDER BY {", ".join(order)} LIMIT {LINK_PAGE_COUNT}"""
-        values = {"wanted": wanted, "lanes": lanes, "author": author, **after}
+        values = {"wanted": json.dumps(wanted[column]), "lanes": lanes, "author": author, **after}
         return index.db.execute(sql, values).fetchall()
 
     rows = await call.node.graph.read(select, need=Need([name]))

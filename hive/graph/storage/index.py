@@ -102,6 +102,7 @@ CREATE INDEX links_by_subject ON links (subject, hlc, id, space, org, origin, re
 CREATE INDEX links_by_object ON links (object, hlc, id, space, org, origin, relation, subject);
 CREATE INDEX links_by_time ON links (hlc);
 CREATE INDEX links_by_space ON links (space, hlc);
+CREATE INDEX links_by_origin ON links (origin);
 CREATE INDEX links_by_fingerprint ON links (fingerprint);
 CREATE INDEX links_by_id ON links (substr(id, 1, 6));
 CREATE INDEX links_by_ends ON links (subject, object, lane, hlc);
@@ -184,6 +185,8 @@ class GraphIndex:
         self.orgs: dict[str, int] = {}
         self.lanes: dict[str, dict[Lane, int]] = {}
         """For each namespace, the numbers of its lanes in `links` and `terms`."""
+        self.origins_of: dict[tuple[str, str], list[int]] = {}
+        """By namespace and author, the numbers in the column `origin`."""
         self._origin_numbers: dict[Origin, int] = {}
         self._is_empty = False
         self._counted_at: tuple[sqlite3.Connection, int] | None = None
@@ -436,6 +439,7 @@ class GraphIndex:
 
     def _register(self, origin: Origin) -> None:
         self._origin_numbers[origin] = len(self.origins)
+        self.origins_of.setdefault((origin.namespace, origin.author), []).append(len(self.origins))
         self.origins.append(origin)
         space = self.spaces.setdefault(origin.namespace, len(self.spaces))
         if space == len(self.space_names):

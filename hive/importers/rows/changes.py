@@ -186,7 +186,7 @@ class Changes:
         self._history.records(*(change.source.id for change in self.all))  # one request for all
         for change in self.all:
             self.adoption.finish_batches(change.source)
-        shared = SharedRecords(self._history, self.sources)
+        shared = SharedRecords(self._history, self.sources, self.texts)
         self._plan_texts(shared)
         links = [change for change in self.all if change.source.kind.has_links]
         erasures = self._erasures(links)

@@ -50,11 +50,13 @@ from hive.importers.rows.sketches import (
     list_parts,
     passage_of,
     row_passage,
+    sketch_of,
 )
 from hive.importers.rows.sources import Sources
 from hive.importers.rows.spellings import earlier_forms
 from hive.importers.scope import Scope
 from hive.store.erased_passages import ID_PREFIX_BYTES
+from hive.store.import_index import paragraph_digests
 
 _REASONS: Final = {"record": Reason.SAME_ID, "term": Reason.SUBJECT, "text": Reason.WHOLE_TEXT}
 
@@ -83,6 +85,29 @@ class Erasures:
         self._has_links = any(change.source.kind.has_links for change in changes)
         known = history.sources | {id: change.source for id, change in self._changes.items()}
         self._all = {id: one for id, one in known.items() if one.kind.has_links == self._has_links}
+
+    @cached_property
+    def _relevant(self) -> list[str]:
+        """The sources that share a digest with the import, or whose ids may apply to it."""
+        changes = self._changes.values()
+        digests = (digest for change in changes for row in change.rows for digest in _digests(row))
+        holders = self._history.sources_with(digests)
+        return [
+            id
+            for id, source in self._all.items()
+            if id in holders or id in self._changes or self._is_nearby(source)
+        ]
+
+    def _is_nearby(self, other: Source) -> bool:
+        """Whether its erasures may apply to a file that has none of its rows."""
+        if other.kind is Kind.PASSAGES:
+            return True
+        return any(
+            _is_same_file(change.source, other)
+            or self._may_be_sibling(change.source, other)
+            or (change.document.records and self._scope.covers(other.location))
+            for change in self._changes.values()
+        )
 
     def withheld(self, change: Change) -> dict[str, Reason]:
         """The first reason for each content. The plan of `change` must withhold nothing yet."""
@@ -137,14 +162,16 @@ class Erasures:
 
     @cached_property
     def _id_prefixes(self) -> set[str]:
+        self._history.records(*self._all)  # one request for all
         ids = [event.id for id in self._all for event in self._history.events(id)]
         return {id[: 2 * ID_PREFIX_BYTES] for id in (*ids, *map(self._history.current_id, ids))}
 
     @cached_property
     def _admitted_ids(self) -> set[str]:
         """An admitted paragraph becomes another record when its heading is replaced."""
-        texts = {passage_of(record.last) for record in self._records if record.admitted_marks}
-        admitted = (old for old in _current(self._records) if passage_of(old.last) in texts)
+        records = self._history.records(*self._all)
+        texts = {passage_of(record.last) for record in records if record.admitted_marks}
+        admitted = (old for old in _current(records) if passage_of(old.last) in texts)
         return {self._history.current_id(record.last.id) for record in admitted}
 
     def _matches_in(self, stored: Iterable[Item]) -> dict[Item, list[Match]]:
@@ -284,10 +311,12 @@ class Erasures:
     @cached_property
     def _lists(self) -> dict[str, list[set[str]]]:
         """The `items_in` of each erased paragraph without digests, by one of them."""
-        stated = {passage_of(record.last) for record in self._still_stated}
+        events = [event for _, _, event in self._without_digests if event.sketch[:1] == PARAGRAPH]
+        records = self._history.records(*self._all) if events else []
+        stated = {passage_of(record.last) for record in _stated(records)}
         lists = defaultdict(list)
-        for _, _, event in self._without_digests:
-            if event.sketch.startswith(PARAGRAPH) and passage_of(event) not in stated:
+        for event in events:
+            if passage_of(event) not in stated:
                 items = items_in(event.sketch)
                 lists[min(items, default="")].append(items)
         return lists
@@ -315,11 +344,11 @@ class Erasures:
 
     @cached_property
     def _records(self) -> list[Record]:
-        return self._history.records(*self._all)
+        return self._history.records(*self._relevant)
 
     @cached_property
     def _still_stated(self) -> list[Record]:
-        return [record for record in _current(self._records) if not record.admitted_marks]
+        return _stated(self._records)
 
     @cached_property
     def _expired(self) -> set[str]:
@@ -329,9 +358,9 @@ class Erasures:
     @cached_property
     def _erased(self) -> dict[str, list[Record]]:
         """The records with an erased version, by source."""
-        self._history.records(*self._all)  # one request for all
+        self._history.records(*self._relevant)  # one request for all
         found = defaultdict(list)
-        for id in self._all:
+        for id in self._relevant:
             for record in self._history.records(id):
                 if record.has_erasure:
                     found[id].append(record)
@@ -379,15 +408,11 @@ class Erasures:
     def _is_related(self, change: Change, other: Source) -> bool:
         """Whether an identity means the same record in both files."""
         source = change.source
-        is_same_file = source.author and other.author and other.path == source.path
-        if other.id == source.id or other.location == source.location or is_same_file:
+        if _is_same_file(source, other):
             return True
-        if source.key and other.key == source.key:
+        if self._may_be_sibling(source, other):
             is_namesake = any(old.last.name in change.names for old in self._erased[other.id])
-            is_near = self._share_folder(source, other) or (
-                is_namesake and other.author != source.author
-            )
-            if is_near and self._have_same_columns(source, other):
+            if is_namesake or self._share_folder(source, other):
                 return True
         records = self._history.records(other.id)
         if change.is_note:  # a note from the same template has most of them too
@@ -395,6 +420,13 @@ class Erasures:
             return all(old.last.content in change.contents for old in kept)
         shared_count = sum(old.last.content in change.contents for old in records)
         return other.id in change.similar or 2 * shared_count > len(change.contents)
+
+    def _may_be_sibling(self, table: Source, other: Source) -> bool:
+        """Outside the folder, another agent's table is a sibling only under the same file name."""
+        if not table.key or other.key != table.key:
+            return False
+        is_near = self._share_folder(table, other) or other.author != table.author
+        return is_near and self._have_same_columns(table, other)
 
     def _share_folder(self, table: Source, other: Source) -> bool:
         """Also true if a table is imported alone, and the other came with a folder above it."""
@@ -446,6 +478,21 @@ class Erasures:
             return []
         own = self._history.records(*sorted(related))
         return with_erased_ids(change.document, change.rows, own, before.key)
+
+
+def _digests(row: Row) -> list[str]:
+    """Each way in which it can match an event of another source; see `event_digests`."""
+    paragraph = [*paragraph_digests(sketch_of(row)), *list_parts(row)] if row.passages else []
+    return [key_part(row.identity), row.content, row.erasure_mark, *paragraph]
+
+
+def _is_same_file(one: Source, other: Source) -> bool:
+    has_same_path = bool(one.author and other.author) and one.path == other.path
+    return one.id == other.id or one.location == other.location or has_same_path
+
+
+def _stated(records: Iterable[Record]) -> list[Record]:
+    return [record for record in _current(records) if not record.admitted_marks]
 
 
 def _current(records: Iterable[Record]) -> list[Record]:

@@ -17,6 +17,8 @@
     machine  a machine that has imported a source's path, and whether it synced it (`missing`)
     fingerprint  what lets the next import skip an unchanged file (`unchanged`)
 
+The events and ids of a source are fetched when they are first needed (`hive.store.import_index`).
+
 Events without their ids are *unfinished*: the import was killed, and the store tells what happened.
 
 Events that their agent had no `authority` for form an *isolated* source. No import continues such a
@@ -30,6 +32,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from enum import StrEnum, auto
+from itertools import islice
 from typing import Any, Final, NamedTuple, TypeVar
 
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
@@ -65,6 +68,8 @@ from hive.store.import_log import (
 T = TypeVar("T")
 EARLIER_PAIR_COUNT_MAX: Final = 256
 """The node reads such an entry only if it is a single block."""
+REQUEST_COUNT_MAX: Final = 16
+"""An import that has asked for rows so often is large, and fetches all that are left."""
 _MALFORMED: Final = (ValueError, TypeError, LookupError, RecursionError)
 """An agent can add any content."""
 
@@ -161,6 +166,11 @@ class History:
         self._marks: list[SharedLines] = []
         self._kinds: dict[str, Kind] = {}
         self._has_agent_entries = False
+        self._outline_end = ""
+        """A cursor, if the node has left out the events and ids before it."""
+        self._fetched: set[str] = set()
+        """The sources whose events and ids were fetched after the outline."""
+        self._request_count = 0
         self._batches: dict[str, list[Batch]] = defaultdict(list)
         self._source_of: dict[str, str] = {}
         self._ids: dict[str, list[str | None]] = {}
@@ -181,16 +191,27 @@ class History:
         self.unsupported: ConfigError | None = None
         """The answer of a node before release 0.9, which keeps no history."""
         try:
-            self._load(entries_in(block for name in namespaces for block in self._read(name)))
+            self._load(entries_in(self._first_blocks(namespaces)))
         except ConfigError as error:
             if not is_unknown_operation(error):
                 raise
             self.unsupported = error
 
-    def _read(self, namespace: str) -> Iterator[str]:
+    def _first_blocks(self, namespaces: Sequence[str]) -> list[str]:
+        """A project's namespaces are read whole, because one can finish a batch of another."""
+        if list(namespaces) == [self._place["namespace"]]:
+            with suppress(ConfigError):  # a node before release 0.13 lacks the argument
+                return list(self._read(namespaces[0], outline=True))
+        return [block for name in namespaces for block in self._read(name)]
+
+    def _read(self, namespace: str, **options: bool) -> Iterator[str]:
         while True:
-            place = self._place | {"namespace": namespace}
-            page = self._client.call("import_history", cursor=self._cursors[namespace], **place)
+            place = self._place | {"namespace": namespace, "cursor": self._cursors[namespace]}
+            page = self._client.call("import_history", **place, **options)
+            if page.get("is_outline"):
+                self._outline_end = page["cursor"]
+            else:
+                options = {}
             self._cursors[namespace] = page["cursor"]
             if namespace == self._place["namespace"]:
                 self.denied = page["denied"]
@@ -203,6 +224,47 @@ class History:
             yield from page["blocks"]
             if not page["has_more"]:
                 return
+
+    def sources_with(self, digests: Iterable[str]) -> Mapping[str, Source]:
+        """All that have an event with one of these `event_digests`, and perhaps others.
+
+        A later result has all the sources of an earlier one.
+        """
+        if not self._outline_end or self.sources.keys() <= self._fetched:
+            return self.sources
+        wanted = list(islice(digests, VERSION_ID_COUNT_MAX + 1))
+        if len(wanted) > VERSION_ID_COUNT_MAX or self._request_count >= REQUEST_COUNT_MAX:
+            self._fetch_rows(self.sources)
+        elif wanted:
+            self._request_count += 1
+            found = self._client.call("import_rows", digests=wanted, **self._place)
+            self._fetch_rows(found["sources"])
+        return {id: source for id, source in self.sources.items() if id in self._fetched}
+
+    def _fetch_rows(self, sources: Iterable[str]) -> None:
+        new = [id for id in sources if id not in self._fetched] if self._outline_end else []
+        if not new:
+            return
+        self._request_count += 1
+        if self._request_count > REQUEST_COUNT_MAX:
+            new += (id for id in self.sources if id not in self._fetched)
+        new = list(dict.fromkeys(new))
+        pages = chunks(new, VERSION_ID_COUNT_MAX)
+        self._load(entries_in(block for some in pages for block in self._read_rows(some)))
+        self._fetched.update(new)
+
+    def _read_rows(self, sources: Sequence[str]) -> Iterator[str]:
+        arguments = {"sources": sources, "until": self._outline_end, **self._place}
+        cursor = ""
+        while True:
+            page = self._client.call("import_rows", cursor=cursor, **arguments)
+            yield from page["blocks"]
+            if not (cursor := page["cursor"]):
+                return
+
+    def _batches_of(self, *sources: str) -> list[Batch]:
+        self._fetch_rows(sources)
+        return [batch for source in sources for batch in self._batches[source]]
 
     def _load(self, entries: Sequence[ImportLogEntry]) -> None:
         authority = Authority(self._place["agent"], (entry.stamp for entry in entries))
@@ -315,7 +377,7 @@ class History:
                     event.sketch,
                     event.name,
                 )
-                for batch in self._batches[source]
+                for batch in self._batches_of(source)
                 for number, (event, id) in enumerate(
                     zip(batch.events, self._ids.get(batch.id, ()), strict=False)
                 )
@@ -326,11 +388,11 @@ class History:
         return self._events[source]
 
     def unfinished(self, source: str) -> list[Batch]:
-        return [batch for batch in self._batches[source] if batch.id not in self._ids]
+        return [batch for batch in self._batches_of(source) if batch.id not in self._ids]
 
     def records(self, *sources: str) -> list[Record]:
         missing = [source for source in sources if source not in self._records]
-        self._fetch_states(batch for source in missing for batch in self._batches[source])
+        self._fetch_states(self._batches_of(*missing))
         for source in missing:
             self._records[source] = records_of(self.events(source), self._losses)
         return [record for source in sources for record in self._records[source]]
@@ -346,7 +408,7 @@ class History:
 
     def count_changed_in_hive(self, source: str) -> int:
         """Of its current records, after `state_digests`."""
-        ids = (id for batch in self._batches[source] for id in self._ids.get(batch.id, ()))
+        ids = (id for batch in self._batches_of(source) for id in self._ids.get(batch.id, ()))
         if not self._changed or self._changed.isdisjoint(ids):
             return 0
         current = (record for record in self.records(source) if record.state is State.CURRENT)
@@ -357,8 +419,7 @@ class History:
 
         Without `changes`, the node need not update its graph index.
         """
-        batches = (batch for source in sources for batch in self._batches[source])
-        self._fetch_states(batches, changes=changes)
+        self._fetch_states(self._batches_of(*sources), changes=changes)
         digests = {}
         for source in sources:
             names = [batch.id for batch in self._batches[source]]
@@ -445,6 +506,7 @@ class History:
 
     def begin(self, source: str, name: str, events: Iterable[Event]) -> str:
         """Returns the batch to `finish`. `name` is what `hive forget --source` finds it by."""
+        self._fetch_rows([source])
         return self._add(EVENTS, source, hashed_names(name), list(map(_format_event, events)))
 
     def finish(self, batch: str, ids: Sequence[str | None]) -> None:
@@ -457,6 +519,7 @@ class History:
         for event in events:
             by_name[event.name or names[-1]].append(event)
         for own, some in by_name.items():
+            self._fetch_rows([source])
             lines = list(map(_format_event, some))
             batch = self._add(EVENTS, source, names if own == names[-1] else [own], lines)
             self.finish(batch, [event.id for event in some])

@@ -7,25 +7,29 @@ equal texts with the same source, as in a second checkout of a folder.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from hive.importers.model import Item
 from hive.importers.rows.change import Change
 from hive.importers.rows.history import History, Kind
 from hive.importers.rows.identities import id_kind
-from hive.importers.rows.planning import Action, Event, Record, Row, State
+from hive.importers.rows.planning import Action, Event, Record, Row, State, key_part
 from hive.importers.rows.sources import Sources
 
 
 class SharedRecords:
-    def __init__(self, history: History, sources: Sources) -> None:
+    def __init__(self, history: History, sources: Sources, texts: Sequence[Change]) -> None:
         self._history = history
         self._sources = sources
+        self._texts = texts
 
     @cached_property
     def _by_identity(self) -> dict[str, list[tuple[str, Event]]]:
-        ids = [id for id, source in self._sources.own.items() if source.kind is Kind.TEXTS]
+        rows = (row for change in self._texts for row in change.rows if not row.key)
+        holders = self._history.sources_with(key_part(row.identity) for row in rows)
+        own = self._sources.own.items()
+        ids = [id for id, source in own if source.kind is Kind.TEXTS and id in holders]
         self._history.records(*ids)  # one request for all
         found = defaultdict(list)
         for id in ids:
@@ -95,7 +99,7 @@ class SharedRecords:
 
         ids = [
             id
-            for id, source in history.sources.items()
+            for id, source in history.sources_with(_edited_digests(changes)).items()
             if source.kind.has_links == has_links and source.kind is not Kind.PASSAGES
             if id not in history.isolated
         ]
@@ -120,6 +124,15 @@ class SharedRecords:
                 else:
                     updated.append((row, record))
             change.plan.updated = updated
+
+
+def _edited_digests(changes: Sequence[Change]) -> Iterator[str]:
+    """Records that share an entry have its id, its content or its erasure mark in common."""
+    for change in changes:
+        updated = (step[1] for step in (*change.stale, *change.plan.updated))
+        for record in (*change.replaced, *change.ended, *updated):
+            event = record.last
+            yield from (key_part(event.identity), event.content, event.erasure_mark)
 
 
 def _is_independent_of_file(change: Change, row: Row) -> bool:

@@ -38,6 +38,9 @@ class Sources:
             if source.author and source.path != source.location
         }
         self._continued: set[str] = set()
+        self._holders: dict[str, list[str]] = {}
+        """By content, the sources that have had it, among the `_searched_count` that were read."""
+        self._searched_count = 0
 
     def known(self, kind: Kind, document: Document) -> Source | None:
         """A new name continues the source that the file has been without one.
@@ -73,23 +76,26 @@ class Sources:
 
     def similar(self, kind: Kind, rows: Sequence[Row]) -> list[Source]:
         """The sources that have had more than half of these rows, the most similar first."""
-        counts = Counter(id for row in rows for id in self._holders.get(row.content, ()))
+        counts = Counter(self._holders_of(rows))
         ids = (id for id, count in counts.most_common() if 2 * count > len(rows))
         return [source for id in ids if (source := self._history.sources[id]).kind is kind]
 
     def replaced_by(self, kind: Kind, rows: Sequence[Row]) -> list[Source]:
         """The files that have left the imported folder, and had any of these rows."""
-        ids = {id for row in rows for id in self._holders.get(row.content, ())}
+        ids = set(self._holders_of(rows))
         sources = (self.own[id] for id in sorted(ids) if id in self.own)
         return [old for old in sources if old.kind is kind and self._scope.lacks(old.location)]
 
-    @cached_property
-    def _holders(self) -> dict[str, list[str]]:
-        holders = defaultdict(list)
-        for id in self._history.sources:
-            for content in {event.content for event in self._history.events(id)}:
-                holders[content].append(id)
-        return holders
+    def _holders_of(self, rows: Sequence[Row]) -> list[str]:
+        """Each source, once for each of these rows that it has had."""
+        sources = self._history.sources_with(row.content for row in rows)
+        if len(sources) != self._searched_count:
+            self._searched_count = len(sources)
+            self._holders = defaultdict(list)
+            for id in sources:
+                for content in {event.content for event in self._history.events(id)}:
+                    self._holders[content].append(id)
+        return [id for row in rows for id in self._holders.get(row.content, ())]
 
     def predecessors(
         self, document: Document, rows: Sequence[Row], similar: list[Source], *, has_ids: bool

@@ -58,6 +58,7 @@ OPERATIONS_BY_TAG: Final = {
         "import_links",
         "import_states",
         "import_erased",
+        "import_rows",
         "import_updates",
         "remember",
         "remember_many",

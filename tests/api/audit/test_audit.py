@@ -74,6 +74,7 @@ def reads_of(served):
         "history": ({"id": id}, id),
         "import_history": ({"namespace": SPACE}, None),
         "import_links": ({"namespace": SPACE}, link),
+        "import_rows": ({"namespace": SPACE}, None),
         "import_erased": ({"namespace": SPACE}, None),
         "import_states": ({"namespace": SPACE}, None),
         "key_prefixes": ({"namespace": SPACE}, None),

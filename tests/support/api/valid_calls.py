@@ -404,6 +404,7 @@ AGENT_CALLS = {
     # Imports.
     "import_history_add": lambda samples: {"blocks": [samples.name("block")], **HERE},
     "import_history": HERE,
+    "import_rows": {"sources": ["notes"], "digests": ["0123"], **HERE},
     "import_links": {"subjects": ["pump"], **HERE},
     "import_erased": lambda samples: {"entries": [{"text": "The pump leaks"}], **HERE},
     "import_states": lambda samples: {"versions": [samples.id], **HERE},

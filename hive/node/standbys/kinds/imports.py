@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager
 
 import trio
 
@@ -10,6 +11,7 @@ from hive.errors import MalformedFrame
 from hive.node.standbys.kind import Kind, Row, SavedNode
 from hive.node.standbys.kinds.base import SharingNode
 from hive.store.errors import fault_of
+from hive.store.import_index import ImportIndex, NamespaceIndex
 from hive.store.import_log import Block, ImportLog, saved_blocks
 
 
@@ -23,6 +25,18 @@ class ImportHistory(Kind):
         """Where each block starts in the file, by its digest."""
         self._end = 0
         self._lock = trio.Lock()
+        self._index = ImportIndex(self._log)
+        self._index_lock = trio.Lock()
+
+    @asynccontextmanager
+    async def indexed(self, namespace: str) -> AsyncIterator[tuple[NamespaceIndex, int]]:
+        """The namespace's index, and the offset up to which that is complete."""
+        async with self._index_lock:
+            try:
+                index = await trio.to_thread.run_sync(self._index.of, namespace)
+            except OSError as error:
+                raise fault_of(error) from None
+            yield index, self._index.end if index.agents_from is None else index.agents_from
 
     async def publish(self) -> None:
         """Sends the new blocks to the standbys."""
