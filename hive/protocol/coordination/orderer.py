@@ -105,10 +105,10 @@ class Orderer:
 
     def _with_unconfirmed_ends(self, number: int, page: bytes, confirmed_ms: int) -> bytes:
         """Adds back the entries that only the wall clock has dropped, as far as there is room."""
-        keys = {entry.key for entry in unpack(page)}
-        dropped = (entry for entry in unpack(self._table.pages[number]) if entry.key not in keys)
+        present = {entry.key for entry in unpack(page)}
+        dropped = (entry for entry in unpack(self._table.pages[number]) if entry.key not in present)
         kept = [entry for entry in dropped if entry.is_live(confirmed_ms - ENDED_KEPT_MS)]
-        return page + pack(kept[: max(0, PAGE_ENTRY_COUNT_MAX - len(keys))])
+        return page + pack(kept[: max(0, PAGE_ENTRY_COUNT_MAX - len(present))])
 
     def _reply(
         self, id: _RequestId, request: OrderRequest, batch: Batch, now: Now
