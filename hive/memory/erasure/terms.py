@@ -30,6 +30,8 @@ UNSPACED: Final = re.compile("[\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff\u3040-\u9
 
 _HANGUL: Final = re.compile("[\uac00-\ud7a3]")
 """Korean attaches particles to a name, so a word can end at each syllable."""
+_ATTACHED: Final = re.compile(f"{UNSPACED.pattern}|{_HANGUL.pattern}")
+"""In these scripts, no space separates an email address from the next word."""
 _ADDRESS: Final = re.compile(r"(?<![\w.+-])[\w.+-]{1,64}@[\w-]{1,64}(?:\.[\w-]{1,64})++")
 _JOINER: Final = re.compile(r"(?<=\w)[.+-](?=\w)")
 _INVISIBLE: Final = re.compile("[\u00ad\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]")
@@ -63,7 +65,7 @@ def _spaced(character: str) -> str:
     if character in "*_":
         return " "
     is_in_word = unicodedata.category(character)[0] in "LMN"
-    stands_alone = not is_in_word or UNSPACED.match(character) or _HANGUL.match(character)
+    stands_alone = not is_in_word or _ATTACHED.match(character)
     return f" {character} " if stands_alone else character
 
 
@@ -84,7 +86,8 @@ def word_runs(text: str, word_counts: Collection[int]) -> Iterator[str]:
         for count in word_counts:
             yield from (" ".join(words[at : at + count]) for at in range(len(words) - count + 1))
         if "@" in folded:
-            yield from (address.strip("_.+-") for address in _ADDRESS.findall(folded))
+            for reading in dict.fromkeys((folded, _ATTACHED.sub(" ", folded))):
+                yield from (address.strip("_.+-") for address in _ADDRESS.findall(reading))
 
 
 def _fold(text: str) -> str:

@@ -113,6 +113,9 @@ def test_a_short_text_is_found_as_metadata_of_two_values():
         ("राम", "राम को", "रामू को"),
         ("王伟", "请联系王伟先生", "王小伟"),
         ("김철수", "김철수는 아프다", "김철호는 아프다"),
+        ("li@example.org", "请联系li@example.org谢谢", "请联系eli@example.org谢谢"),
+        ("li@example.org", "li@example.org로 보내세요", "li@example.org.uk로 보내세요"),
+        ("王伟@example.org", "to 王伟@example.org", "to 李伟@example.org"),
     ],
 )
 def test_a_term_matches_whole_words(term, text, other):
