@@ -172,15 +172,12 @@ def _holders(
     _, entry, index, hit, cells = text_hit
 
     def is_holder(version: Version) -> bool:
-        return (
-            version.passages.marks.issuperset(hit.marks)
-            and not are_other_cells(cells, index.digests.of_cells(version.passages))
-            and search.is_current(version)
-        )
+        is_other_row = are_other_cells(cells, index.digests.of_cells(version.passages))
+        return not is_other_row and version.passages.marks.issuperset(hit.marks)
 
     passages = {mark[1:] for mark in hit.marks if mark[0] in (PASSAGE, CELL)}
     indexed = sorted(entry.index_terms().intersection(sought_by(passages)))
     lookups = [*([mark] for mark in entry.whole_marks), indexed or sought_by(passages)]
     for namespace in namespaces:
         for terms in lookups:
-            yield from search.find(namespace, terms, is_holder)
+            yield from search.find(namespace, terms, is_holder, only_current=True)

@@ -7,8 +7,9 @@ Indexes find all three kinds, so a forget does not read its namespace:
 - Invalidated links with a target's subject, relation and object.
 
 Many people share a sentence, such as a template's or "Prefers an aisle seat". So a version with
-another key, id, tag or metadata value is no copy. Under other headings it is one only if no such
-version is current: then its line has moved.
+another key, id, tag or metadata value is no copy. If such a version is current, or one under other
+headings, the text is shared. A copy must then have no label that the target lacks, because that
+label may be another person's. Otherwise a version under other headings is a line that has moved.
 """
 
 from __future__ import annotations
@@ -60,16 +61,27 @@ class TextSearch:
         now_ms = clocks.read().wall_us // 1_000
         self._lives = LifeReader(index, now_ms, call.node.retention.expired_up_to_ms)
         self._versions: dict[int, Version | None] = {}
+        self._is_current: dict[int, bool] = {}
 
     def find(
-        self, namespace: str, terms: Sequence[str], is_wanted: Callable[[Version], bool]
+        self,
+        namespace: str,
+        terms: Sequence[str],
+        is_wanted: Callable[[Version], bool],
+        *,
+        only_current: bool = False,
     ) -> Iterator[Version]:
-        """Newest first. `terms` are some of their `index_terms`."""
+        """Newest first. `terms` are some of their `index_terms`.
+
+        With `only_current`, other versions are no misses, so they cannot hide an older memory.
+        """
         miss_count = 0
         for row in rows_with(self._index.db, namespace, self._node.own.org.hex(), terms):
             if row in self._left_out:
                 continue
             version = self._at(row)
+            if only_current and version and not self.is_current(version):
+                continue
             if version and version.held.delta.header.namespace == namespace and is_wanted(version):
                 miss_count = 0
                 yield version
@@ -77,7 +89,11 @@ class TextSearch:
                 return
 
     def is_current(self, version: Version) -> bool:
-        return any(head.id == version.held.delta.id for head in self._lives.of(version.held).heads)
+        held = version.held
+        if held.row not in self._is_current:
+            heads = self._lives.of(held).heads
+            self._is_current[held.row] = any(head.id == held.delta.id for head in heads)
+        return self._is_current[held.row]
 
     def _at(self, row: int) -> Version | None:
         if row not in self._versions:
@@ -158,16 +174,29 @@ def _copies_of(search: TextSearch, namespace: str, erased: Passages) -> list[Ver
 
     def is_copy(version: Version) -> bool:
         nonlocal is_shared
-        if _is_other_record(erased, version.passages) or not version.passages.has_text_of(erased):
+        passages = version.passages
+        if (is_shared and _has_other_label(erased, passages)) or not passages.has_text_of(erased):
             return False
-        if _is_elsewhere(erased, version.passages):
-            is_shared = is_shared or search.is_current(version)
-            return not is_shared
-        return True
+        is_other = _is_other_record(erased, passages)
+        if (is_other or _is_elsewhere(erased, passages)) and search.is_current(version):
+            is_shared = True
+            return False
+        return not is_other
 
     lookups = (erased.whole_marks[:1], sought_by(erased.own))
     found = list(chain.from_iterable(search.find(namespace, terms, is_copy) for terms in lookups))
-    return [copy for copy in found if not (is_shared and _is_elsewhere(erased, copy.passages))]
+    return [copy for copy in found if not (is_shared and _has_other_label(erased, copy.passages))]
+
+
+def _has_other_label(erased: Passages, other: Passages) -> bool:
+    """Whether `other` has a key, title, heading, tag or metadata value that `erased` lacks."""
+    return (
+        other.content.key not in (None, erased.content.key)
+        or other.content.title not in ("", erased.content.title)
+        or other.headings not in ("", erased.headings)
+        or not set(other.content.tags) <= set(erased.content.tags)
+        or not other.fields.items() <= erased.fields.items()
+    )
 
 
 def _is_other_record(one: Passages, other: Passages) -> bool:

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Final
 
@@ -28,7 +28,7 @@ from hive.memory.erasure.terms import UNSPACED, Translation
 
 LONG_WORD_COUNT: Final = 6
 INDEXED_WORD_COUNT: Final = 3
-"""The index finds a shorter passage only together with the rest of its memory."""
+"""The index lists a shorter passage only if it is in a long text that is not a row."""
 WRAPPED_LINE_COUNT_MAX: Final = 8
 """A sentence with more lines is found only if punctuation or a blank line precedes it."""
 
@@ -277,8 +277,11 @@ class Passages:
 
     def index_terms(self) -> set[str]:
         """What the index lists it under."""
-        passages = self.own | self._by_lines | self._title | self._metadata
-        return {*self.whole_marks, *sought_by(passages)}
+        in_text = self.own | self._by_lines
+        passages = _without_brief(in_text | self._title | self._metadata)
+        if not (self.is_short or self._is_row):
+            passages |= in_text
+        return {*self.whole_marks, *_marked(PASSAGE, passages)}
 
     def has_text_of(self, other: Passages) -> bool:
         """Whether each passage of another version is in this one, however short that is."""
@@ -286,8 +289,14 @@ class Passages:
         return any(_marked(PASSAGE, reading) <= self.marks for reading in readings)
 
 
-def sought_by(passages: Iterable[str]) -> list[str]:
-    """The `index_terms` of a memory that has these passages."""
-    return sorted(
-        PASSAGE + passage for passage in passages if _word_count(passage) >= INDEXED_WORD_COUNT
-    )
+def _without_brief(passages: Iterable[str]) -> set[str]:
+    return {passage for passage in passages if _word_count(passage) >= INDEXED_WORD_COUNT}
+
+
+def sought_by(passages: Collection[str]) -> list[str]:
+    """The `index_terms` of a memory that has these passages.
+
+    Brief passages count only if there are no others and they make a long text, such as a checklist.
+    """
+    is_long = sum(map(_word_count, passages)) >= LONG_WORD_COUNT
+    return sorted(_marked(PASSAGE, _without_brief(passages) or (passages if is_long else ())))

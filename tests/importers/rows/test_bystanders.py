@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from hive.api.erasure.similar import MISS_COUNT_MAX
 from hive.importers.rows.planning import Reason
 from hive.wire.randomness import Stream
 from tests.support.importers.spaces import Space, run, write
@@ -155,6 +156,46 @@ def test_another_users_equal_preference_is_neither_offered_nor_withheld(space, o
     assert "copies" not in space.client.forget([ann])
     new = json.dumps({"id": 1, "text": PREFERENCE, "user_id": "dee"})
     assert space.load("new.jsonl", new)["imported"] == 1
+
+
+@pytest.mark.parametrize("label", ["key", "metadata", "title"])
+def test_a_shared_text_is_not_offered_under_another_kind_of_label(space, label):
+    def remember(**labels):
+        return space.client.remember(PREFERENCE, namespace=space.name, **labels)["id"]
+
+    plain = remember()
+    ids = {}
+    for user in ("ann", "bob"):
+        for name, value in {"key": user, "metadata": {"user": user}, "title": user}.items():
+            ids[user, name] = remember(**{name: value})
+    remember(tags=["cy"])
+    space.load("a.md", f"# Dee\n\n{PREFERENCE}")
+    assert [copy["id"] for copy in space.client.forget([ids["ann", label]])["copies"]] == [plain]
+
+
+CHECKLIST = "- laptop issued\n- badge printed\n- contract signed"
+
+
+def test_a_list_of_brief_items_is_exempt_while_a_longer_list_has_it(space):
+    space.load("ada.md", f"# Ada\n\n{CHECKLIST}")
+    space.load("bram.md", f"# Bram\n\n{CHECKLIST}\n- parking booked")
+    space.client.forget(ids_with(space, "Ada"))
+    assert space.load("cleo.md", f"# Cleo\n\n{CHECKLIST}\n- desk ordered")["imported"] == 1
+
+
+def test_a_forget_names_a_longer_list_with_its_brief_items(space):
+    erased = space.client.remember(CHECKLIST, namespace=space.name)["id"]
+    longer = space.client.remember(f"{CHECKLIST}\n- desk ordered", namespace=space.name)["id"]
+    assert [copy["id"] for copy in space.client.forget([erased])["copies"]] == [longer]
+
+
+def test_a_text_is_exempt_although_many_ended_rows_are_newer_than_its_holder(space):
+    space.client.remember(f"The usual note. {PREFERENCE}", namespace=space.name)
+    space.client.forget([space.client.remember(PREFERENCE, namespace=space.name)["id"]])
+    rows = [{"id": id, "text": f"Trip {id}. {PREFERENCE}"} for id in range(MISS_COUNT_MAX + 1)]
+    space.load("trips.csv", table(rows[1:]), *SYNC)
+    space.load("trips.csv", "id,text\n", *SYNC)
+    assert space.load("trips.csv", table(rows[:1]), *SYNC)["imported"] == 1
 
 
 def client_note(name, matter=""):
