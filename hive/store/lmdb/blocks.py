@@ -10,6 +10,7 @@ as a second kind of block, which `packs` describes.
 from __future__ import annotations
 
 import struct
+from collections.abc import Iterator
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -18,7 +19,7 @@ from hive.memory.deltas.delta import BATCH_COUNT_MAX, Delta
 from hive.memory.deltas.joined import Joined, delta_without_proof
 from hive.memory.deltas.run import parse_own_joined
 from hive.store.errors import DAMAGED_HINT
-from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of, position_key
+from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of, position_key, under
 from hive.wire.ids import DIGEST_BYTES, DeltaId
 
 MARK: Final = 0
@@ -26,6 +27,7 @@ PACK_FLAG: Final = 128
 """A pack adds this to its count."""
 _FRONT: Final = 2
 _POSITION_BYTES: Final = 8
+_SEQUENCE_BYTES: Final = 8
 BLOCKS_READ: Final = 128
 """The size of the cache of decoded blocks, about 60 kB each. Reads tend to be sequential."""
 
@@ -132,6 +134,14 @@ def _place_in(key: bytes, value: bytes, wanted: int) -> Place | None:
 def pack_position(row: int, count: int) -> bytes:
     """Encodes a block's value in the `positions` table."""
     return number_key(row) + bytes((count,))
+
+
+def rows_of_chain(txn: Transaction, tables: Tables, chain: int) -> Iterator[bytes]:
+    """The rows of a log in its order, including those inside blocks. It reads only `positions`."""
+    for _, value in under(txn, tables.positions, position_key(chain, 0)[:-_SEQUENCE_BYTES]):
+        first = number_of(value[:_POSITION_BYTES])
+        count = value[_POSITION_BYTES] if len(value) > _POSITION_BYTES else 1
+        yield from map(number_key, range(first, first + count))
 
 
 def row_at(txn: Transaction, tables: Tables, chain: int, sequence: int) -> bytes | None:

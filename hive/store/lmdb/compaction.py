@@ -17,7 +17,7 @@ import lmdb
 from hive.store.lmdb import id_index
 from hive.store.lmdb.blocks import is_pack
 from hive.store.lmdb.entries import references_in
-from hive.store.lmdb.folded_forgets import SCRUBBED
+from hive.store.lmdb.folded_forgets import SCRUBBED, is_folded, recovered
 from hive.store.lmdb.packing import Packing
 from hive.store.lmdb.schema import (
     FOLDED_NAME,
@@ -86,7 +86,7 @@ def copy_entries(
 
 
 def _split_packs(env: Any, tables: Tables) -> None:
-    """A damaged pack stays. Every release reads it as a damaged block."""
+    """A damaged pack stays. Every release reads it as a damaged block, and finds its forgets."""
     with env.begin() as txn:
         rows = iter([row for row, value in under(txn, tables.log, b"") if is_pack(value)])
     while some := list(islice(rows, ENTRIES_AT_ONCE)):
@@ -96,6 +96,9 @@ def _split_packs(env: Any, tables: Tables) -> None:
                 transaction.split_pack(row)
             transaction.flush()
     with env.begin(write=True) as txn:
+        still_folded = [entry for entry in under(txn, tables.erased, b"") if is_folded(entry[1])]
+        for key, value in recovered(txn, tables, still_folded):
+            txn.put(key, value, db=tables.forgets, overwrite=False)
         txn.delete(FOLDED_NAME, db=tables.meta)
         save_packed(txn, tables, is_packed=False)
 
