@@ -462,6 +462,7 @@ async def save_and_revert(world):
     await world.snapshot(FIRST)
     await world.call(FIRST, "remember", text=LATER)
     await homes.back_up(world.machines[FIRST])
+    await world.advance(1)  # a branch from this process's lifetime would count as equivocation
     await world.revert(FIRST)
     await world.advance(1)
     return token
@@ -484,6 +485,20 @@ def test_adding_the_saved_writes_keeps_an_earlier_confirmation(in_world):
         await world.restart(FIRST)
         assert await works(world, FIRST, token)
         assert "revocations_unconfirmed" not in codes(world)
+
+    in_world(scenario, names=(FIRST,))
+
+
+def test_the_saved_writes_return_although_a_repeated_forget_forked_the_log(in_world):
+    async def scenario(world):
+        id = (await world.call(FIRST, "remember", text="Forgotten after the snapshot"))["id"]
+        await save_and_revert(world)
+        await world.call(FIRST, "forget", ids=[id])
+        await world.call(FIRST, "confirm_revocations")
+        repaired = await add_saved_writes(world)
+        assert (repaired["recovered"], repaired.get("warnings", [])) == (1, [])
+        listed = await world.call(FIRST, "list")
+        assert [memory["text"] for memory in listed["memories"]] == [LATER]
 
     in_world(scenario, names=(FIRST,))
 

@@ -9,16 +9,23 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Callable, Iterable
 from contextlib import aclosing
 from functools import partial
-from typing import NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
+
+import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.errors import MalformedFrame
 from hive.memory.deltas.delta import Delta, parse_delta_untrusted
+from hive.node.concurrency import turns
 from hive.node.memories.admission import SharingStopped, require_open
 from hive.node.node import Node
 from hive.protocol.commands import Import, Imported, KeepSealed
 from hive.wire.ids import Inception, RecordId
+
+HEALING_S_MAX: Final = 30
+"""A fork that takes longer to heal is reported as cut-off entries."""
+POLL_S: Final = 0.1
 
 Missing: TypeAlias = Callable[[], AsyncGenerator[tuple[bytes, ...], None]]
 """Lists pages of the untrusted envelopes that the logs lack now."""
@@ -41,9 +48,20 @@ async def recover(call: Call, missing: Missing, *, is_own_store: bool = False) -
     while absent_count and (left := await _submit(call, admissible, Import)) < absent_count:
         absent_count = left  # a delta may depend on one that comes later
     cut_off_count = await _submit(call, admissible, KeepSealed) if absent_count else 0
+    if cut_off_count and call.node.facades.writes.is_healing():
+        await _wait_for_healing(call.node)
+        absent_count = await _submit(call, admissible, Import)
+        cut_off_count = await _submit(call, admissible, KeepSealed) if absent_count else 0
     if cut_off_count:
         call.warnings.append(cut_off_warning(cut_off_count))
     return Recovered(first_count - absent_count, cut_off_count, absent_count - cut_off_count)
+
+
+async def _wait_for_healing(node: Node) -> None:
+    """A reverted node may have written since its revert. The saved writes then fork its log."""
+    with trio.move_on_after(HEALING_S_MAX):
+        while node.facades.writes.is_healing():
+            await turns.sleep(POLL_S)
 
 
 def is_excluded(node: Node, delta: Delta) -> bool:

@@ -115,6 +115,10 @@ class Writes:
                 return
             await turns.sleep(STEP_US / SECOND_US)
 
+    def is_healing(self) -> bool:
+        """Whether this node is healing a fork of its own logs, which hides both branches."""
+        return self._healing.is_repairing(clocks.read())
+
     def durability_classes(self, namespace: str, requested: str = "") -> tuple[str, ...]:
         """The classes above `local` that the policy and the caller require."""
         return required_classes(self._core, namespace, requested)

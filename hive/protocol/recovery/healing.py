@@ -112,6 +112,11 @@ class Healing(Component):
             return True
         return self._catch_up.is_behind(chain, now)
 
+    def is_repairing(self, now: Now) -> bool:
+        """Whether one of this node's logs has forked, and is not yet replayed."""
+        self._notice_forks(now)
+        return bool(self._forks or self._repairing)
+
     def _must_wait(self, header: Header) -> bool:
         now, chain = self._now, header.chain
         assert now is not None
