@@ -18,7 +18,7 @@ from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import State
 from hive.node.credentials.tokens import REVERTED_HINT
 from hive.node.node import Node
-from hive.node.presentation.labels import listed_names
+from hive.node.presentation.labels import full_label, listed_names
 from hive.node.presentation.views import View, is_damaged, log_of
 from hive.paths import read_path
 from hive.protocol.commands import Import
@@ -26,7 +26,9 @@ from hive.protocol.persistence.damage import Damage
 from hive.protocol.ports import all_cut_offs
 from hive.store.backups.backup import blaming_backup, opened_backup
 from hive.store.lmdb.reader import LmdbReader
-from hive.wire.ids import RecordId
+from hive.trust.identity.clones import sources_of
+from hive.trust.records import NodeRecord
+from hive.wire.ids import Inception, RecordId
 
 WAIT_S_MAX: Final = 3_600
 LISTED_COUNT_MAX: Final = 100
@@ -139,7 +141,7 @@ async def recover_from(call: Call, source: LmdbReader, *, is_retirement: bool = 
         call.warnings.append(
             f"{recovered.refused_count:,} of the backup's entries were not admitted. Keep it, and "
             "repeat this when the node has reached its peers, or after the date of any that were "
-            "written under a wrong clock"
+            "written under a wrong clock" + _retirement_advice(node)
         )
     if excluded:
         call.warnings.append(
@@ -148,6 +150,21 @@ async def recover_from(call: Call, source: LmdbReader, *, is_retirement: bool = 
             "repeat this on a node that may hold them"
         )
     return recovered._replace(refused_count=recovered.refused_count + excluded.total())
+
+
+def _retirement_advice(node: Node) -> str:
+    """No node can check a write whose policy is lost, but a retirement keeps it as cut off."""
+    own = node.trust.signed(node.own.record)
+    if own is None or not isinstance(own.record, NodeRecord) or not sources_of(own.record):
+        return ""
+    former = Inception(sources_of(own.record)[-1].inception)
+    chain = node.trust.node_chain(former)
+    if chain is None or node.trust.is_locally_revoked(chain):
+        return ""
+    return (
+        ". If they were written under a policy that the restore dropped, run "
+        f"`hive retire {full_label(own.record.name, former)}`, and then repeat this"
+    )
 
 
 def _ids(damage: Damage) -> dict[bytes, View]:

@@ -1,5 +1,7 @@
 """A node that is recovered to a time before its first policy can write again."""
 
+import re
+
 import pytest
 
 from hive.errors import HiveError
@@ -41,6 +43,27 @@ def test_a_lone_node_writes_at_once_after_a_restore(in_world):
         await write(world, "Before any remedy")
         await world.call(LAPTOP, "revoke", name=LAPTOP, reason="retired", wait_s=1)
         await use_it_again(world)
+
+    in_world(scenario, names=(LAPTOP,), is_governed=False)
+
+
+def test_a_repair_says_how_to_keep_the_writes_under_the_dropped_policy(in_world, tmp_path):
+    async def scenario(world):
+        machine, later = world.machines[LAPTOP], str(tmp_path / "later")
+        await homes.back_up(machine)
+        await set_policy(world, "acme/shop", RULES)
+        await write(world, "Under the policy", "acme/shop")
+        await world.call(LAPTOP, "backup", path=later)
+        await homes.restore_original(machine)
+        await world.restart(LAPTOP)
+        (warning,) = (await world.call(LAPTOP, "repair", backup=later))["warnings"]
+        (label,) = re.findall(r"`hive retire (\S+)`", warning)
+        await world.call(LAPTOP, "revoke", name=label, reason="retired", wait_s=1)
+        (warning,) = (await world.call(LAPTOP, "repair", backup=later))["warnings"]
+        assert "`hive cut-off restore --all`" in warning
+        await world.call(LAPTOP, "cut_off_restore", all=True)
+        listed = await world.call(LAPTOP, "list", prefix="acme/shop")
+        assert [memory["text"] for memory in listed["memories"]] == ["Under the policy"]
 
     in_world(scenario, names=(LAPTOP,), is_governed=False)
 
