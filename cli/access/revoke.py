@@ -9,12 +9,13 @@ from typing import Any
 import click
 
 from ..common.command import command
+from ..common.inputs import WholeSeconds
 from ..common.output import joined, quoted
 from ..common.session import Session
 
 WAIT = click.option(
     "--wait",
-    type=click.IntRange(1, 300),
+    type=WholeSeconds(1, 300),
     metavar="SECONDS",
     help="How long to wait for the holders' log heads.  [default: 5]",
 )
@@ -30,7 +31,10 @@ WAIT = click.option(
     help="The reason for the revocation.",
 )
 @click.option(
-    "--yes", is_flag=True, help="Do not ask for confirmation, even if this home depends on NAME."
+    "-y",
+    "--yes",
+    is_flag=True,
+    help="Do not ask for confirmation, even if this home depends on NAME.",
 )
 @click.option(
     "--keep",

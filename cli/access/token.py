@@ -7,6 +7,8 @@ from typing import Any
 
 import click
 
+from hive.api.values import comma_separated
+
 from ..common.command import command, group
 from ..common.inputs import Duration
 from ..common.output import facts, joined, refusal_cause, table, unbroken, whose
@@ -94,7 +96,7 @@ def task_(session: Session, actions: str, **options: Any) -> None:
 
     TASK is a name or run id, which is recorded on everything written with the token.
     """
-    made = session.call("task_token", actions=actions.split(","), **options)
+    made = session.call("task_token", actions=comma_separated(actions), **options)
     session.emit(made, made["token"])
 
 

@@ -21,7 +21,7 @@ from .flags import refuse_repeated, warn_ignored, warn_repeated
 from .inputs import NamedPath, UserPath
 from .output import Failure
 from .session import Session
-from .usage_hints import HintingGroup, with_hint
+from .usage_hints import HintingGroup, warn_of_other_meanings, with_hint
 
 SETTINGS: Final[dict[str, Any]] = {"help_option_names": ["-h", "--help"]}
 
@@ -36,17 +36,20 @@ class HiveCommand(click.Command):
     """Options for which using only the last of several values could destroy the wrong data."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Parses the arguments, with a hint for an unknown option. Paths may start with `~/`."""
+        """Parses the arguments, with a hint for a mistake. Paths may start with `~/`."""
         for param in self.params:
             if type(param.type) is click.Path:
                 param.type = UserPath.like(param.type)
-        try:
-            if not ctx.resilient_parsing:
-                refuse_repeated(ctx, args, self.unrepeatable)
-                warn_repeated(ctx, args)
+        if ctx.resilient_parsing:
             return super().parse_args(ctx, args)
-        except click.NoSuchOption as error:
-            raise with_hint(error, ctx) from None
+        try:
+            refuse_repeated(ctx, args, self.unrepeatable)
+            warn_repeated(ctx, args)
+            rest = super().parse_args(ctx, list(args))
+        except click.UsageError as error:
+            raise with_hint(error, ctx, args) from None
+        warn_of_other_meanings(ctx)
+        return rest
 
     def invoke(self, ctx: click.Context) -> Any:
         """Runs the command, converting hive, OS and out-of-memory errors to `Failure`."""

@@ -6,7 +6,7 @@ only if no release accepted it and ignoring it would change keys, rights or data
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 import click
 from click.core import ParameterSource
@@ -37,6 +37,20 @@ def refuse_flags(when: str, *flags: str) -> None:
     """Like `warn_ignored`, but exits 2."""
     if typed := typed_flags(*flags):
         raise click.UsageError(_no_effect(typed, when))
+
+
+def refuse_empty(values: Mapping[str, object]) -> None:
+    """Exits 2 if one of these filters, by parameter name, is empty or has an empty item.
+
+    A command that erases calls this, because an unset shell variable would change what it takes.
+    """
+    for param in click.get_current_context().command.params:
+        value = values.get(param.name or "")
+        if value in ("", {}) or (isinstance(value, tuple) and "" in value):
+            flag = param.opts[-1]
+            raise click.UsageError(
+                f"{flag} is empty: is a variable not set? Give it a value, or leave {flag} out."
+            )
 
 
 def refuse_repeated(

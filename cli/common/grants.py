@@ -6,12 +6,12 @@ from functools import partial
 
 import click
 
-from .inputs import ALLOW
+from .inputs import ALLOW, WholeHours
 
 allow_option = partial(
     click.option, "--allow", "allowed", type=ALLOW, multiple=True, metavar="PREFIX=ACTIONS"
 )
 assertion_option = partial(click.option, "--assertion", "assertions", multiple=True)
 hours_option = partial(
-    click.option, "--hours", type=click.IntRange(1, 24), default=24, show_default=True
+    click.option, "--hours", type=WholeHours(1, 24), default=24, show_default=True
 )

@@ -31,6 +31,11 @@ CAPABILITY_HINT: Final = (
     + ", ".join(ACTIONS)
     + ", or all"
 )
+_TIME_HINT: Final = "use the form 2026-05-17, 2026-05-17T10:30:00+02:00, today or 2h"
+_DURATION_HINT: Final = "write a number and a unit, such as 90s, 15m, 12h, 30d or 4w"
+_ADDRESS_HINT: Final = "use a numeric address and a port, such as 127.0.0.1:7440 or [::1]:7440"
+_TIMES_IN_WORDS: Final = "times in words"
+"""In a context's `meta`: the exact time for each option that was given in words."""
 
 
 class _Checked(_ParamType):
@@ -72,26 +77,57 @@ class DeltaIdPrefix(_Checked):
         return lowered
 
 
-class Moment(_Checked):
-    """An ISO 8601 date or time, in UTC unless it has an offset."""
+class Time(_Checked):
+    """An ISO 8601 date or time, or a time in words such as `yesterday` or `2 hours ago`.
 
-    name = "moment"
+    The parameter's name decides whether a period such as `yesterday` means its start or its end.
+    """
 
-    def convert(self, value: str | int, param: Any, ctx: Any) -> int:
-        """Returns milliseconds since the Unix epoch."""
-        from hive.graph.model import parse_time
+    name = "time"
 
-        if isinstance(value, int):
+    def convert(self, value: Any, param: Any, ctx: Any) -> Any:
+        """Returns ISO 8601 for words. The node checks numbers, which may be Unix seconds."""
+        from hive.api.values import time_from_words
+
+        if not re.search("[A-Za-z]", value) or value == "now":
             return value
         try:
-            moment_ms = parse_time(value, "time")
+            exact = time_from_words(param.name.removesuffix("_ms"), value)
+        except ConfigError as error:
+            self.fail(f"{value!r} is ambiguous: {error.hint}", param, ctx)
+        if exact is None:
+            self._milliseconds(value, param, ctx)
+            return value
+        ctx.meta.setdefault(_TIMES_IN_WORDS, {})[param.opts[-1]] = exact
+        return exact
+
+    def _milliseconds(self, text: str, param: Any, ctx: Any) -> int:
+        from hive.api.calls.times import time_of
+
+        try:
+            return time_of(text, "time") or 0
         except ConfigError:
-            self.fail(
-                f"{value!r}: use the form 2026-05-17 or 2026-05-17T10:30:00+02:00", param, ctx
-            )
+            self.fail(f"{text!r} is not a valid time: {_TIME_HINT}", param, ctx)
+
+
+class Moment(Time):
+    """A `Time` for an operation that takes a number."""
+
+    def convert(self, value: Any, param: Any, ctx: Any) -> int:
+        """Returns milliseconds since the Unix epoch."""
+        if isinstance(value, int):
+            return value
+        moment_ms = self._milliseconds(super().convert(value, param, ctx), param, ctx)
         if moment_ms < 0:
             self._refuse(value, "times before 1970 cannot be stored", param, ctx)
         return moment_ms
+
+
+def next_page_options(cursor: str) -> str:
+    """The options that continue a listing. A time such as `2h` will have moved by then."""
+    times = click.get_current_context().meta.get(_TIMES_IN_WORDS, {})
+    exact = " ".join(f"{flag} {time}" for flag, time in times.items())
+    return f"--cursor {cursor}" + (f" (and use {exact})" if exact else "")
 
 
 class Allow(_Checked):
@@ -101,10 +137,12 @@ class Allow(_Checked):
 
     def convert(self, value: str | dict[str, Any], param: Any, ctx: Any) -> dict[str, Any]:
         """Returns the namespace prefix and the action names."""
+        from hive.api.values import comma_separated
+
         if isinstance(value, dict):
             return value
         prefix, separator, names = value.partition("=")
-        actions = list(ACTIONS) if names == "all" else [name for name in names.split(",") if name]
+        actions = list(ACTIONS) if names == "all" else comma_separated(names)
         if not separator or not actions or not set(actions) <= set(ACTIONS):
             self._refuse(value, CAPABILITY_HINT, param, ctx)
         if prefix and not is_namespace(prefix):
@@ -145,19 +183,25 @@ class NodeRoute(Seed):
 
 
 class Address(_Checked):
-    """`host:port`, numeric."""
+    """`host:port` to listen on. The host is numeric, or `localhost`."""
 
     name = "host:port"
 
+    def __init__(self, *, may_be_empty: bool = False) -> None:
+        self._may_be_empty = may_be_empty
+
     def convert(self, value: str, param: Any, ctx: Any) -> str:
-        """Validates the address and returns it unchanged."""
+        """Validates the address and returns it with a numeric host."""
         from hive.addresses import parse_address
 
+        if not value and self._may_be_empty:
+            return value
+        numeric = re.sub("^localhost:", "127.0.0.1:", value)
         try:
-            parse_address(value)
-        except ConfigError as error:
-            self._refuse(value, error.hint, param, ctx)
-        return value
+            parse_address(numeric)
+        except ConfigError:
+            self._refuse(value, _ADDRESS_HINT, param, ctx)
+        return numeric
 
 
 class Cell(_Checked):
@@ -209,6 +253,7 @@ CELL: Final = Cell()
 NAMESPACE: Final = Namespace()
 NAME: Final = Name()
 DELTA_ID: Final = DeltaIdPrefix()
+TIME: Final = Time()
 MOMENT: Final = Moment()
 ALLOW: Final = Allow()
 ADDRESS: Final = Address()
@@ -302,7 +347,48 @@ def read_file_bounded(path: Path, bytes_max: int) -> bytes:
     return content
 
 
-_UNIT_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 7 * 86_400}
+def _counted_in(unit_s: int, value: Any, param: Any, ctx: Any) -> Any:
+    """A duration such as `12h` as a number of units of `unit_s` seconds. A number is unchanged."""
+    if not (isinstance(value, str) and value[-1:].isalpha()) or value == "inf":
+        return value
+    from hive.api.values import duration_s
+
+    try:
+        seconds = duration_s("duration", value)
+    except ConfigError as error:
+        raise click.BadParameter(f"{value!r} is ambiguous: {error.hint}", ctx, param) from None
+    if seconds is None:
+        raise click.BadParameter(f"{value!r}: {_DURATION_HINT}", ctx, param)
+    return round(seconds, 3) / unit_s
+
+
+class Seconds(click.FloatRange):
+    """A number of seconds, or a duration such as `5m`."""
+
+    def convert(self, value: Any, param: Any, ctx: Any) -> Any:
+        """Returns seconds, within the range."""
+        return super().convert(_counted_in(1, value, param, ctx), param, ctx)
+
+
+class WholeSeconds(click.IntRange):
+    """A whole number of seconds, or a duration such as `5m`."""
+
+    unit_s = 1
+    unit_hint = "use whole seconds, such as 90s"
+
+    def convert(self, value: Any, param: Any, ctx: Any) -> Any:
+        """Returns a number of units, within the range."""
+        count = _counted_in(self.unit_s, value, param, ctx)
+        if isinstance(count, float) and not count.is_integer():
+            self.fail(f"{value!r}: {self.unit_hint}", param, ctx)
+        return super().convert(count, param, ctx)
+
+
+class WholeHours(WholeSeconds):
+    """A whole number of hours, or a duration such as `1d`."""
+
+    unit_s = 3_600
+    unit_hint = "use whole hours, such as 1h"
 
 
 class Duration(_ParamType):
@@ -314,8 +400,7 @@ class Duration(_ParamType):
         self._plain = plain
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        if found := re.fullmatch("([1-9][0-9]{0,9})([smhdw])", str(value)):
-            return int(found[1]) * _UNIT_S[found[2]]
-        if self._plain is None or str(value)[-1:].isalpha():
-            self.fail("write a number and a unit, such as 90s, 15m, 12h, 30d or 4w", param, ctx)
-        return self._plain.convert(value, param, ctx)
+        """Returns seconds. Without `plain`, zero is refused: operations read it as no limit."""
+        if self._plain is None and not str(value)[-1:].isalpha():
+            self.fail(f"{value!r}: {_DURATION_HINT}", param, ctx)
+        return (self._plain or WholeSeconds(min=1)).convert(value, param, ctx)

@@ -66,7 +66,7 @@ INTO = click.option(
 DRY_RUN = click.option(
     "--dry-run", is_flag=True, help="With --move: show the plan and change nothing."
 )
-YES = click.option("--yes", is_flag=True, help="With --move: do not ask for confirmation.")
+YES = click.option("-y", "--yes", is_flag=True, help="With --move: do not ask for confirmation.")
 
 
 def is_loopback(address: str) -> bool:

@@ -14,7 +14,7 @@ from hive.errors import DeltaTooLarge
 from ..common.command import command, group
 from ..common.files import write_once
 from ..common.flags import refuse_flags
-from ..common.inputs import DELTA_ID, MOMENT, NAMESPACE, NEW_FILE
+from ..common.inputs import DELTA_ID, MOMENT, NAMESPACE, NEW_FILE, next_page_options
 from ..common.output import quoted, table, whose
 from ..common.session import Session
 from ..common.times import moment
@@ -108,7 +108,7 @@ def _emit(session: Session, found: Mapping[str, Any]) -> None:
     head = ("time", "outcome", "reader", "node", "operation", "namespace", "ids")
     session.emit(found, table([head, *map(_row, found["reads"])]))
     if found["cursor"]:
-        session.say(f"There are more. Continue with --cursor {found['cursor']}")
+        session.say(f"There are more. Continue with {next_page_options(found['cursor'])}")
 
 
 def _row(read: Mapping[str, Any]) -> tuple[str, ...]:

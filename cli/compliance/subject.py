@@ -11,6 +11,7 @@ import click
 
 from ..common.command import command, group
 from ..common.files import write_once
+from ..common.flags import refuse_empty
 from ..common.inputs import DELTA_ID, NEW_FILE, read_text
 from ..common.output import (
     FAILED,
@@ -146,8 +147,7 @@ def erase(
     """
     if (term is None) == (request is None):
         raise click.UsageError("give either TERM or --request")
-    if prefix == "":
-        raise click.UsageError("--namespace is empty: is a variable not set?")
+    refuse_empty({"prefix": prefix})
     wanted: dict[str, Any] = {
         "term": term and read_text(term),
         "request": request,

@@ -40,7 +40,7 @@ def sign_of(noun: str) -> click.Command:
     @click.argument("proposal", type=OLD_FILE)
     @FOUNDER
     @OUTPUT
-    @click.option("--yes", is_flag=True, help="Sign without asking for confirmation.")
+    @click.option("-y", "--yes", is_flag=True, help="Sign without asking for confirmation.")
     def sign(session: Session, proposal: Path, directory: Path, output: Path, yes: bool) -> None:
         """Review a proposal and sign it with the keys in DIR.
 

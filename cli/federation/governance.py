@@ -36,7 +36,7 @@ _ACTIONS = {
     "voter-key": "registered its voting key",
 }
 """What the sender of each usual kind of log command did."""
-_YES = click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+_YES = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 _CHARTER_OPTIONS = (
     click.option(
         "--voter",

@@ -15,7 +15,7 @@ from hive.errors import ConfigError, LineError
 
 from ..common.command import command, group
 from ..common.flags import warn, warn_ignored
-from ..common.inputs import read_file_bounded
+from ..common.inputs import WholeSeconds, read_file_bounded
 from ..common.output import entries, plain, table, unbroken
 from ..common.session import Session
 from ..common.times import moment
@@ -38,7 +38,7 @@ _comment = click.option("--comment", default="", help="A note that every organis
 _wait = click.option(
     "--wait",
     "wait_s",
-    type=click.IntRange(0, 60),
+    type=WholeSeconds(0, 60),
     default=20,
     show_default=True,
     help="Seconds to wait for an approved action to take effect.",

@@ -10,7 +10,7 @@ import click
 
 from ..common.command import command
 from ..common.flags import warn_ignored
-from ..common.inputs import NEW_FILE, OLD_FILE
+from ..common.inputs import NEW_FILE, OLD_FILE, WholeSeconds
 from ..common.output import table
 from ..common.session import Session
 
@@ -29,7 +29,7 @@ _QUESTION = "Switch on the new formats for good, and refuse older nodes from now
 @click.option(
     "--wait",
     "wait_s",
-    type=click.IntRange(1, 600),
+    type=WholeSeconds(1, 600),
     default=10,
     show_default=True,
     metavar="SECONDS",
@@ -43,7 +43,7 @@ _QUESTION = "Switch on the new formats for good, and refuse older nodes from now
     help="Sign with the root key in this founder's keyring (repeatable).",
 )
 @click.option("-o", "--output", type=NEW_FILE, help="Only write the charter to a file.")
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 def upgrade(
     session: Session,
     charters: tuple[Path, ...],

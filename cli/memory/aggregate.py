@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from ..common.command import command
+from ..common.inputs import TIME, Duration, Seconds
 from ..common.output import table
 from ..common.session import Session
 from .options import acting_agent
@@ -36,15 +37,20 @@ from .options import acting_agent
 )
 @click.option("--tag", "tags", multiple=True, help="Only memories with this tag; repeatable.")
 @click.option("--kind", "kinds", multiple=True, help="Only memories of this kind; repeatable.")
-@click.option("--since", metavar="TIME", help="Only what was created at or after this time.")
-@click.option("--until", metavar="TIME", help="Only what was created at or before this time.")
+@click.option("--since", type=TIME, help="Only what was created at or after this time.")
+@click.option("--until", type=TIME, help="Only what was created at or before this time.")
 @click.option(
     "--rho",
     type=float,
     help="The budget to spend; four times as much halves the error.  [default: 1/20 of the grant]",
 )
 @click.option(
-    "--timeout", "timeout_s", default=20.0, show_default=True, help="Seconds to wait for a holder."
+    "--timeout",
+    "timeout_s",
+    type=Duration(Seconds()),
+    default=20.0,
+    show_default=True,
+    help="Seconds to wait for a holder.",
 )
 @acting_agent
 def aggregate(session: Session, **arguments: Any) -> None:

@@ -10,7 +10,7 @@ import click
 
 from ..common.command import command
 from ..common.flags import warn_ignored
-from ..common.inputs import DELTA_ID
+from ..common.inputs import DELTA_ID, Seconds, next_page_options
 from ..common.output import counted, facts, first_few, joined, line, table, whose
 from ..common.session import Session
 from ..common.times import moment
@@ -147,7 +147,7 @@ def namespaces(session: Session, **options: Any) -> None:
 @prefix_option
 @count_option(100)
 @cursor_option
-@click.option("--wait", "wait_s", type=click.FloatRange(0, 60), help="Seconds to wait for one.")
+@click.option("--wait", "wait_s", type=Seconds(0, 60), help="Seconds to wait for one.")
 @click.option("--from-start", is_flag=True, help="Start at the oldest change instead of now.")
 @click.option("--query", help="Only memories, disputes and retractions relevant to this.")
 @reach_option
@@ -185,4 +185,4 @@ def _emit_page(
     if not session.is_json and page.get("final"):
         session.say("Final: nothing will be added at or before that time.")
     if not session.is_json and page["cursor"]:
-        session.say(f"To continue, add: --cursor {page['cursor']}")
+        session.say(f"To continue, add: {next_page_options(page['cursor'])}")

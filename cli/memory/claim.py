@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from ..common.command import command
-from ..common.inputs import NAMESPACE, Duration
+from ..common.inputs import NAMESPACE, Duration, WholeSeconds
 from ..common.output import table
 from ..common.session import Session
 from ..common.times import moment
@@ -20,7 +20,7 @@ from .options import acting_agent, given, scope_option
 @click.option(
     "--ttl",
     "ttl_s",
-    type=Duration(click.INT),
+    type=Duration(WholeSeconds()),
     help="How long: seconds, or such as 5m. Default: 60.",
 )
 @click.option("--renew", type=int, metavar="FENCE", help="Extend the claim with this number.")

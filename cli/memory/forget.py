@@ -9,6 +9,7 @@ import click
 from hive.errors import StateError
 
 from ..common.command import command
+from ..common.flags import refuse_empty
 from ..common.inputs import DELTA_ID, SOURCE_BYTES_MAX, checked_label
 from ..common.output import quoted, table
 from ..common.retired_nodes import how_it_left
@@ -90,8 +91,7 @@ def forget(
     key, version = filters.pop("key", None), filters.pop("if_version", None)
     if version and key is None:
         raise click.UsageError("--if-version needs --key")
-    if "" in filters.values() or filters.get("where") == {}:
-        raise click.UsageError("a filter is empty: is a variable not set?")
+    refuse_empty(filters)
     if key is not None:
         namespace, scope_id = filters.pop("prefix", None), filters.pop("scope_id", None)
         if filters:

@@ -15,7 +15,7 @@ from hive.errors import ConfigError, NotFound, StateError
 from ..common.command import command, group
 from ..common.files import file_label, write_once
 from ..common.flags import warn_ignored
-from ..common.inputs import DELTA_ID, NAMESPACE, NEW_FILE
+from ..common.inputs import DELTA_ID, NAMESPACE, NEW_FILE, TIME
 from ..common.output import counted, quoted, table, whose
 from ..common.session import Session
 from .kg_import import import_
@@ -50,7 +50,7 @@ _prefix = click.option(
     default="",
     help="Only this namespace and its children.",
 )
-_as_of = click.option("--as-of", metavar="TIME", help="As hive knew it at this ISO 8601 time.")
+_as_of = click.option("--as-of", type=TIME, help="As hive knew it at this time.")
 _invalidated = click.option("--include-invalidated", is_flag=True, help="Keep invalidated links.")
 _follow = click.option(
     "--follow",
@@ -68,7 +68,7 @@ _writing = _options(
 )
 _filters = _options(
     click.option("-r", "--relation", help="Only links with this relation."),
-    click.option("--valid-at", metavar="TIME", help="Only links that were true then, or `now`."),
+    click.option("--valid-at", type=TIME, help="Only links that were true then, or `now`."),
     _as_of,
     _prefix,
     acting_agent,
@@ -117,8 +117,8 @@ def kg() -> None:
 @click.argument("subject")
 @click.argument("relation")
 @click.argument("object")
-@click.option("--valid-from", metavar="TIME", help="When it became true (inclusive).")
-@click.option("--valid-until", metavar="TIME", help="When it stopped being true (exclusive).")
+@click.option("--valid-from", type=TIME, help="When it became true (inclusive).")
+@click.option("--valid-until", type=TIME, help="When it stopped being true (exclusive).")
 @click.option("--observed-by", default="", help="Who or what observed it.  [default: the agent]")
 @click.option("--parent", "parents", type=DELTA_ID, multiple=True, help="What informed it.")
 @_writing
@@ -132,7 +132,7 @@ def link(session: Session, **arguments: Any) -> None:
 
 @command("invalidate", example="hive kg invalidate 3f9a1c2b --valid-until 2025-06-30")
 @click.argument("target", nargs=-1, required=True, metavar="ID | SUBJECT RELATION OBJECT")
-@click.option("--valid-until", metavar="TIME", help="When it stopped being true.  [default: now]")
+@click.option("--valid-until", type=TIME, help="When it stopped being true.  [default: now]")
 @click.option("--reason", default="", help="Why; it is stored with the invalidation.")
 @acting_agent
 def invalidate(session: Session, target: Sequence[str], **arguments: Any) -> None:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, TypeVar
 
 import click
 
-from ..common.inputs import MOMENT, Duration
+from ..common.inputs import MOMENT, TIME, Duration, Seconds
 from ..common.output import line, plain, quoted, unbroken, whose
 from ..common.times import moment
 
@@ -38,10 +39,14 @@ def _json_object(ctx: click.Context, param: click.Parameter, text: str | None) -
         return None
     try:
         found = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise click.BadParameter(f"invalid JSON: {error}") from None
+    except (ValueError, RecursionError):
+        found = None
     if not isinstance(found, dict):
-        raise click.BadParameter('expected a JSON object, such as {"ticket": 17}')
+        pair = re.fullmatch(r"([\w.-]+) ?(?:==?|:) ?([\w .@-]+)", text)
+        name, value = pair.groups() if pair else ("user", "ann")
+        is_number = re.fullmatch("0|[1-9][0-9]{0,14}", value)
+        example = json.dumps({name: int(value) if is_number else value}, ensure_ascii=False)
+        raise click.BadParameter(f"expected a JSON object, such as {param.opts[-1]} '{example}'")
     return found
 
 
@@ -90,13 +95,13 @@ filter_options = _combined(
     click.option("--kind", "kinds", multiple=True, help="Only this kind (repeat for any of them)."),
     click.option("--source", help="Only memories from this source."),
     where_options,
-    click.option("--since", metavar="TIME", help="Created at or after this ISO 8601 time."),
-    click.option("--until", metavar="TIME", help="Created at or before this ISO 8601 time."),
+    click.option("--since", type=TIME, help="Created from this time: ISO 8601, yesterday or 2h."),
+    click.option("--until", type=TIME, help="Created at or before this time."),
     click.option("--on", metavar="DATE", help="Created on this day, month or year (UTC)."),
-    click.option("--valid-at", metavar="TIME", help="True at this ISO 8601 time."),
+    click.option("--valid-at", type=TIME, help="True at this time."),
 )
 history_options = _combined(
-    click.option("--as-of", metavar="TIME", help="As hive knew it at this ISO 8601 time."),
+    click.option("--as-of", type=TIME, help="As hive knew it at this time."),
     click.option("--include-superseded", is_flag=True, help="Include replaced versions."),
     must_see_option,
 )
@@ -117,7 +122,7 @@ field_options = _combined(
     click.option(
         "--ttl",
         "ttl_s",
-        type=Duration(click.FloatRange(min=0.001)),
+        type=Duration(Seconds(min=0.001)),
         help="Erase it after this time: seconds, or such as 12h or 30d.",
     ),
 )

@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar
 import click
 
 from ..common.flags import warn_ignored
+from ..common.inputs import Seconds
 from ..common.output import whose
 from ..common.session import Session
 
@@ -44,7 +45,7 @@ def reach_options(function: F) -> F:
     timeout = click.option(
         "--timeout",
         "timeout_s",
-        type=click.FloatRange(0, 25),
+        type=Seconds(0, 25),
         metavar="SECONDS",
         help="How long to wait for other nodes.  [default: 5]",
     )

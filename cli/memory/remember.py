@@ -12,12 +12,14 @@ from ..common.inputs import (
     DELTA_ID,
     NAMESPACE,
     SOURCE_BYTES_MAX,
+    Seconds,
     checked_label,
     checked_tags,
     read_text,
 )
 from ..common.output import counted, facts
 from ..common.session import Session
+from ..common.times import moment
 from .options import acting_agent, field_options, given, queue_option, scope_option
 
 _CLEARED: Final[dict[str, dict[str, Any]]] = {
@@ -36,7 +38,7 @@ _durability = click.option(
 _timeout = click.option(
     "--timeout",
     "timeout_s",
-    type=click.FloatRange(1, 240),
+    type=Seconds(1, 240),
     metavar="SECONDS",
     help="How long to wait for durability (10 unless given).",
 )
@@ -83,7 +85,7 @@ def remember(session: Session, text: str, **options: Any) -> None:
     hidden = {"indexed": False} if options.pop("unindexed", False) else {}
     text = read_text(text, verbatim=options.get("verbatim", False))
     done = session.call("remember", **_checked(options), **hidden, text=text)
-    session.emit(done, done["id"])
+    _emit_written(session, done)
 
 
 @command("update", example='hive update 3f9a1c77 "The pump was replaced in June" --priority 8')
@@ -109,7 +111,7 @@ def update(session: Session, text: str | None, cleared: tuple[str, ...], **optio
             warn(f"--clear {each} has no effect when a new value is given")
     changes |= typed | ({} if text is None else {"text": read_text(text)})
     done = session.call("update", **changes)
-    session.emit(done, done["id"])
+    _emit_written(session, done)
     if done["supersedes"] is None and not session.is_json:
         session.say("Nothing was changed: the memory already has these values.")
 
@@ -130,6 +132,12 @@ def wait(session: Session, ids: tuple[str, ...], **options: Any) -> None:
 
     verdict = f"Confirmed {counted(len(done['ids']), 'write')} as durable."
     session.emit(done, f"{verdict}\n{facts(copy_rows(done['durability']))}".rstrip())
+
+
+def _emit_written(session: Session, done: dict[str, Any]) -> None:
+    session.emit(done, done["id"])
+    if "expires_at_ms" in done and not session.is_json:
+        session.say(f"It expires at {moment(done['expires_at_ms'])}.")
 
 
 def _checked(options: dict[str, Any]) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from hive.errors import HiveError
 from hive.node import clocks
 
 from ..common.command import command
-from ..common.inputs import checked_text
+from ..common.inputs import Seconds, checked_text
 from ..common.output import line, unbroken, whose
 from ..common.session import Session
 from ..common.times import moment
@@ -32,7 +32,7 @@ TEXT_WIDTH: Final = 200
 @viewing_agent
 @prefix_option
 @click.option("-c", "--count", type=click.IntRange(1), help="Stop after this many events.")
-@click.option("--wait", "wait_s", type=click.FloatRange(0), help="Stop after this many seconds.")
+@click.option("--wait", "wait_s", type=Seconds(0), help="Stop after this many seconds.")
 @click.option("--from-start", is_flag=True, help="Start at the oldest change instead of now.")
 @cursor_option
 @reach_option

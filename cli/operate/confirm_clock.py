@@ -10,7 +10,7 @@ from ..common.times import moment
 
 
 @command("confirm-clock", example="hive confirm-clock --yes")
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 def confirm_clock(session: Session, yes: bool) -> None:
     """State that the clock is right after a jump.
 

@@ -9,7 +9,7 @@ from ..common.session import Session
 
 
 @command("confirm-revocations", example="hive confirm-revocations --yes")
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 def confirm_revocations(session: Session, yes: bool) -> None:
     """State that a restored node lacks no revocation.
 

@@ -8,6 +8,7 @@ from typing import Any, Final
 import click
 
 from ..common.command import command, group
+from ..common.flags import refuse_empty
 from ..common.inputs import DELTA_ID
 from ..common.output import counted, line, quoted, refusal_cause, table
 from ..common.session import Session
@@ -110,8 +111,7 @@ def drop(session: Session, yes: bool, **options: Any) -> None:
 
 
 def _given(options: Mapping[str, Any]) -> dict[str, Any]:
-    if "" in options.values():
-        raise click.UsageError("an option is empty: is a variable not set?")
+    refuse_empty(options)
     given = {name: value for name, value in options.items() if value}
     return given | ({"ids": list(given["ids"])} if "ids" in given else {})
 

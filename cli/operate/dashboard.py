@@ -9,6 +9,7 @@ import click
 
 from ..common.command import command
 from ..common.flags import warn_ignored
+from ..common.inputs import WholeHours
 from ..common.session import Session
 from ..start.up import LOG_FILE
 
@@ -20,7 +21,7 @@ from ..start.up import LOG_FILE
 )
 @click.option(
     "--hours",
-    type=click.IntRange(1, 168),
+    type=WholeHours(1, 168),
     default=12,
     show_default=True,
     help="How long the link works.",

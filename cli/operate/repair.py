@@ -17,6 +17,7 @@ from hive.store.backups.backup import opened_backup
 from ..common.backups import BACKUP_FD, plain_backup
 from ..common.command import command
 from ..common.flags import warn_ignored
+from ..common.inputs import ADDRESS, SEED, WholeSeconds
 from ..common.output import counted, entries, unbroken
 from ..common.session import Session
 
@@ -39,7 +40,7 @@ _LOST_AGENT_STEPS: Final = {
 @click.option("--dry-run", is_flag=True, help="Report the damage and change nothing.")
 @click.option(
     "--wait",
-    type=click.IntRange(0, 3_600),
+    type=WholeSeconds(0, 3_600),
     default=30,
     show_default=True,
     metavar="SECONDS",
@@ -54,15 +55,15 @@ _LOST_AGENT_STEPS: Final = {
 @click.option(
     "--peer",
     "peers",
+    type=SEED,
     multiple=True,
-    metavar="HOST:PORT",
     help="Another node to ask, if this node is stopped. Repeatable.",
 )
 @click.option(
     "--listen",
     default="127.0.0.1:7440",
     show_default=True,
-    metavar="HOST:PORT",
+    type=ADDRESS,
     help="The address of a node whose settings are lost.",
 )
 @click.option(
@@ -145,12 +146,9 @@ def _repair_stopped(
     listen: str,
     discard: tuple[str, ...],
 ) -> dict[str, Any]:
-    from hive.addresses import parse_seed
     from hive.client.client import Client
     from hive.client.embedded import Embedded
 
-    for peer in peers:
-        parse_seed(peer)
     home = Home(session.home)
     if not home.keys.exists():
         home.settings()  # raises if there is no home

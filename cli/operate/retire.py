@@ -47,7 +47,7 @@ APPROVAL_POLL_S: Final = 20
     is_flag=True,
     help="If the root's holders must approve, print the request's fingerprint and return.",
 )
-@click.option("--yes", is_flag=True, help="Do not ask, even if the node does not answer.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask, even if the node does not answer.")
 def retire(
     session: Session,
     name: str,

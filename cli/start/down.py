@@ -8,12 +8,13 @@ from hive.errors import TransportError
 
 from ..common.command import command
 from ..common.detached import stop_node
+from ..common.inputs import Seconds
 from ..common.session import NO_NODE, Session
 
 
 @command("down", example="hive down")
 @click.option(
-    "--within", type=click.FloatRange(0.1), default=30.0, show_default=True, help="Seconds to wait."
+    "--within", type=Seconds(0.1), default=30.0, show_default=True, help="Seconds to wait."
 )
 def down(session: Session, within: float) -> None:
     """Stop the running node and wait until its data is on disk."""

@@ -35,7 +35,7 @@ _WITH_A_PARTNER = ("--as", "--at", "--listen", "--advertise", "--no-wait")
 )
 @click.option("--no-wait", is_flag=True, help="Exit if you are not approved yet; run again later.")
 @click.option("--dry-run", is_flag=True, help="Show who would receive what, and change nothing.")
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 @click.option("--undo", is_flag=True, help="Stop sharing. The others keep what they have.")
 def share(
     session: Session,

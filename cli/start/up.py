@@ -16,6 +16,7 @@ from hive.errors import HiveError
 from ..common import builds
 from ..common.builds import PID_FILE as PID_FILE
 from ..common.command import command
+from ..common.inputs import SEED, Address
 from ..common.output import exit_code_of
 from ..common.session import Session
 
@@ -41,8 +42,10 @@ _RUNNING_HINT = "a node is probably running already: see `hive status`, or stop 
     metavar="INVITE",
     help="At the first start, join with this invite: a file, a systemd credential or the text.",
 )
-@click.option("--bootstrap", multiple=True, help="The address of a bootstrap node, as host:port.")
-@click.option("--http", metavar="HOST:PORT", help="Serve the HTTP API and MCP at this address.")
+@click.option("--bootstrap", type=SEED, multiple=True, help="The address of a bootstrap node.")
+@click.option(
+    "--http", type=Address(may_be_empty=True), help="Serve the HTTP API and MCP at this address."
+)
 @click.option("--ready-fd", type=click.IntRange(min=3), hidden=True)
 @click.option("--for-mcp", is_flag=True, hidden=True)
 def up(
@@ -63,8 +66,6 @@ def up(
     config.toml that is already in the home, waits while the inviting node is away, and can be
     repeated after an interruption. A node that has joined no longer needs a valid invite.
     """
-    if http and http.startswith("localhost:"):
-        http = http.replace("localhost", "127.0.0.1")
     is_new, passphrase = False, None
     if invite is not None:
         from .first_start import bootstrap_addresses, join_if_new

@@ -177,7 +177,8 @@ def namespace_warnings(call: Call, prefix: object, result: Mapping[str, Any]) ->
         if (at := f"{name}/".find(inner)) >= 0
     }
     names = sorted(longer, key=lambda name: (len(name), name))[:SUGGESTION_COUNT]
-    if not names and not _is_known_root(call, prefix.partition("/")[0]):
+    is_count = prefix.isdigit()  # as in `hive log -n 5`
+    if not (names or is_count or _is_known_root(call, prefix.partition("/")[0])):
         meant = likely_namespace(prefix, call.default_namespace)
         names = [meant] if meant else []
     told = f"This node has no readable namespace {prefix}."

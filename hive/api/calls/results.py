@@ -46,6 +46,7 @@ class WrittenIds(Acknowledged):
     """The ids of a batch, in the order of its items."""
 
     ids: list[str]
+    expiries_ms: NotRequired[Annotated[list[int], "If any expires: when each does, or 0."]]
 
 
 class Written(Acknowledged):
@@ -55,6 +56,7 @@ class Written(Acknowledged):
     namespace: str
     sequence: int
     hlc_ms: int
+    expires_at_ms: NotRequired[Annotated[int, "It is erased at this time."]]
 
 
 class Remembered(Written, total=False):

@@ -45,7 +45,8 @@ def require_no_empty(filters: Mapping[str, Any]) -> None:
     """A read ignores an empty filter. A forget would then erase more than was meant."""
     for name, value in filters.items():
         is_blank = name == "contains" and isinstance(value, str) and not value.strip()
-        if is_blank or value in ("", [], (), {}) or (name == "where" and _excludes_nothing(value)):
+        is_empty = value in ("", [], (), {}) or (isinstance(value, list | tuple) and "" in value)
+        if is_blank or is_empty or (name == "where" and _excludes_nothing(value)):
             raise ConfigError(
                 f"the filter `{name}` is empty, which is no filter at all; nothing was erased",
                 hint="give it a value, or leave it out",

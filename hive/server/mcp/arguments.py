@@ -15,7 +15,7 @@ What a host sends, and what it means in every profile:
   argument needs. Text arguments stay text, as does `scope_id`.
 - One value for a list: A list of it. Commas separate tags, kinds and ids, but not names.
 - A list of one id, or a whole number for text: That id or text. A choice may be in any case.
-- `"yesterday"`, `"2 hours ago"` or `"7d"` for a time or a duration: See `times`.
+- `"yesterday"`, `"2 hours ago"` or `"7d"` for a time or a duration: See `hive.api.values`.
 - `wait_for_previous` (Gemini CLI): Ignored.
 - `budget_tokens`: A memory above the whole budget comes as an excerpt, where the operation would
   leave it out.
@@ -29,7 +29,7 @@ import re
 from typing import Any, Final
 
 from hive.api.calls.schema import Schema
-from hive.server.mcp.times import TIME_ARGUMENTS, duration_s, time_from_words
+from hive.api.values import TIME_ARGUMENTS, comma_separated, duration_s, time_from_words
 
 HOST_ARGUMENTS: Final = frozenset({"wait_for_previous"})
 """Gemini CLI adds this scheduling flag to every tool, and forwards it."""
@@ -78,13 +78,14 @@ def _from_words(options: dict[str, Schema], text: str, name: str) -> Any:
             return text.split("'")[1::2]
         if text.lstrip().startswith(("[", "{")) or text == "null":
             return None
-        parts = text.split(",") if name in _SEPARATED_LISTS else [text]
-        return [part.strip() for part in parts if part.strip()]
+        if name in _SEPARATED_LISTS:
+            return comma_separated(text)
+        return [text.strip()] if text.strip() else []
     if text.strip().lower() in options.get("string", {}).get("enum", ()):
         return text.strip().lower()
     if (argument := name.removesuffix("_ms")) in TIME_ARGUMENTS:
         return time_from_words(argument, text)
-    return duration_s(text) if name.endswith("_s") else None
+    return duration_s(name, text) if name.endswith("_s") else None
 
 
 def is_absent(schema: Schema, value: Any) -> bool:

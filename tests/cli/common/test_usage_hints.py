@@ -1,9 +1,13 @@
 """A new user's likely mistakes get a hint that works."""
 
 import re
+import shlex
 
+import click
 import pytest
 
+from cli.common import guesses
+from tests.cli.test_hints import commands, flags_of
 from tests.support.cli.shell import Laptop, typed
 
 
@@ -25,6 +29,182 @@ def test_a_usage_error_says_what_to_type(line, hint):
     result = typed(line)
     assert (result.exit_code, hint in result.stderr) == (2, True), result.stderr
     assert ("Put `--`" in result.stderr) == (hint == "Put `--`")
+
+
+GUESSES = """
+mcp uninstall codex => `hive mcp install HOST --undo`
+mcp unshare => `hive mcp share --undo`
+mcp share --stop => `--undo`
+mcp on => `hive mcp off --undo`
+mcp status => `hive mcp share`
+members => `hive peers`, `hive org list`
+config => config.toml
+logs => node.log
+dispute abcdef --reason x => `--because`
+confirm abcdef --reason x => `--because`
+forget abcdef --because x => `--reason`
+invite desk --ttl 1h => `--hours`
+invite desk --expires-in 1h => `--hours`
+invite desk --hours 30m => whole hours
+token create --ttl 1h => `--expires-in`
+down --timeout 5 => `--within`
+list --format json => `--json`
+list --all => `--count 1000`
+list --contains x => `hive search TEXT`
+list -json => `--json`
+list -a => --agent
+list --count many => `--count 1`
+list agents => `hive agent list`
+list home => `hive list -n home`
+log -5 => `--count 5`
+log --oneline => Example: hive log
+show --key k => `hive get --key KEY`
+forget --all => `hive forget --namespace NAME`
+forget all => `hive forget --namespace NAME`
+forget abcdef --force => `--yes`
+forget abcdef --dry => `--dry-run`
+forget pump => `hive forget --contains pump`
+update abcdef --text new => Give TEXT without --text
+backup -o there => Give DIRECTORY without -o
+up --listen 127.0.0.1:1 => `listen`, `udp_port` and `tls_port` in config.toml
+up --port 1 => `listen`, `udp_port` and `tls_port` in config.toml
+up --advertise here => `advertise` in config.toml
+up -d => `--detach`
+up --daemon => `--detach`
+up --http 8080 => such as 127.0.0.1:7440
+list --where user=ann => --where '{"user": "ann"}'
+remember x --metadata row=3 => --metadata '{"row": 3}'
+remember x --parent abcdef,abcdee => `--parent abcdef --parent abcdee`
+remember hello world => several words: 'hello world'
+recall pump seven => several words: 'pump seven'
+share bob => `hive mcp share`
+edit => 'update'
+cat => 'show'
+inspect => 'show'
+grep => 'search'
+ps => 'status'
+stauts => 'status'
+whoami => `hive status`
+restart => `hive down && hive up --detach`
+sync => `hive status`
+agent create => 'issue'
+agent revoke => `hive revoke NAME`
+agent --list => agent list`
+token rm => 'revoke'
+org rm => `hive org expel NAME`
+policy list => `hive policy show`
+get k => `hive get --key k`
+export out.jsonl => `hive export -o out.jsonl`
+token create bot => `hive token create --agent bot`
+claim release t => `hive claim NAME --release FENCE`
+import => Example: hive import
+"""
+
+
+@pytest.mark.parametrize(
+    ("line", "hint"), [row.split(" => ") for row in GUESSES.strip().splitlines()]
+)
+def test_a_guess_gets_what_was_meant(empty, line, hint):
+    result = empty.type(*line.split())
+    assert (result.exit_code, hint in result.stderr) == (2, True), result.stderr
+    assert result.stderr.count("Did you mean") <= 1
+    assert "Put `--`" not in result.stderr
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "keys lock",
+        "governance disable",
+        "postgres attach",
+        "backup there --decrypt",
+        "retire desk --wait",
+        "upgrade --with desk",
+        "org revoke desk --keep",
+        "invite desk --all",
+        "remember x --indexed",
+        "recall x --include-disputed",
+        "mcp off --stop",
+    ],
+)
+def test_a_similar_name_with_another_meaning_is_not_suggested(empty, line):
+    result = empty.type(*line.split())
+    assert (result.exit_code, "Did you mean" in result.stderr) == (2, False), result.stderr
+
+
+def test_the_tables_name_what_exists():
+    names = {name.split()[-1] for name in commands()}
+    assert guesses.COMMAND_SYNONYMS.keys() <= names
+    assert guesses.OPTION_SYNONYMS.keys() <= flags_of(*commands().values())
+    for name in (*guesses.VALUE_ADVICE, *guesses.SUBCOMMAND_ADVICE):
+        assert f"hive {name}" in commands()
+    for group, advice in guesses.COMMAND_ADVICE.items():
+        for word in " ".join(advice).split():
+            assert " ".join(["hive", *group.split(), word]) not in commands()
+    for name, advice in guesses.OPTION_ADVICE.items():
+        assert not set(" ".join(advice).split()) & flags_of(commands()[f"hive {name}"])
+
+
+def test_y_works_wherever_yes_does():
+    asking = [each for each in commands().values() if "--yes" in flags_of(each)]
+    assert asking
+    for command in asking:
+        assert any({"-y", "--yes"} <= {*option.opts} for option in command.params), command.name
+
+
+def test_every_option_for_a_time_or_a_duration_takes_words():
+    words = dict.fromkeys(("--wait", "--timeout", "--within", "--ttl", "--expires-in"), "2s")
+    words |= dict.fromkeys(("--since", "--until", "--as-of", "--valid-at"), "yesterday")
+    words |= dict.fromkeys(("--valid-from", "--valid-until", "--expires-at"), "in 3 days")
+    words |= {"--created-at": "last week", "--hours": "1d", "--idle-for": "2 weeks"}
+    for name, command in commands().items():
+        for option in (each for each in command.params if each.opts[-1] in words):
+            context, text = click.Context(command), words[option.opts[-1]]
+            assert option.type.convert(text, option, context) != text, (name, option.name)
+            with pytest.raises(click.BadParameter, match="'6min' for minutes, or '6mo'"):
+                option.type.convert("6M", option, context)
+
+
+@pytest.mark.parametrize("lifetime", ["0s", "d", "0.5s"])
+def test_a_token_gets_no_unlimited_or_guessed_lifetime(empty, lifetime):
+    result = empty.type("token", "create", "--expires-in", lifetime)
+    assert (result.exit_code, "--expires-in" in result.stderr) == (2, True)
+
+
+@pytest.mark.integration
+def test_a_call_that_worked_keeps_its_meaning_and_warns(laptop):
+    claimed = laptop.type("claim", "list")
+    assert (claimed.exit_code, "`hive claim --list`" in claimed.stderr) == (0, True)
+    assert [each["name"] for each in laptop.ask("claim", "--list")["claims"]] == ["list"]
+    tagged = laptop.type("remember", "x", "--tag", "a,b")
+    assert "`--tag a --tag b`" in tagged.stderr
+    assert laptop.ask("get", tagged.stdout.strip())["tags"] == ["a,b"]
+    for command in ("list", "log"):
+        listed = laptop.type(command, "-n", "5")
+        assert (listed.exit_code, listed.stdout, "`--count 5`" in listed.stderr) == (0, "", True)
+        assert "home/5" not in listed.stderr
+
+
+@pytest.mark.integration
+def test_a_listing_since_a_time_in_words_can_be_continued(laptop):
+    laptop.ask("remember", "Old", "--created-at", "3 weeks ago")
+    assert "It expires at 20" in laptop.type("remember", "One", "--ttl", "6 months").stderr
+    laptop.ask("remember", "Two")
+    assert len(laptop.ask("list", "--since", "yesterday")["memories"]) == 2
+    first = laptop.type("list", "--since", "2h", "--count", "1")
+    options = re.search(r"add: (.*) \(and use (.*)\)", first.stderr).groups()
+    assert [x["text"] for x in laptop.ask("list", *" ".join(options).split())["memories"]] == [
+        "One"
+    ]
+
+
+@pytest.mark.integration
+def test_a_forget_refuses_every_empty_filter(laptop):
+    laptop.ask("remember", "The gate code", "--tag", "secret", "--kind", "fact")
+    for filters in ("--tag ''", "--kind ''", "--kind fact --kind ''", "--source ''", "--where {}"):
+        refused = laptop.type("forget", *shlex.split(filters), "--yes")
+        assert (refused.exit_code, f"{filters.split()[0]} is empty" in refused.stderr) == (2, True)
+    assert len(laptop.ask("list")["memories"]) == 1
 
 
 @pytest.mark.parametrize("line", ["--help", "recall pump"])

@@ -4,11 +4,11 @@ import re
 
 import pytest
 
+from hive.api.values import time_from_words
 from hive.graph.model import parse_time
 from hive.node.memories.admission import error_of
 from hive.protocol.refusals import REASONS, Refusal
 from hive.server.mcp.catalogue import recorded
-from hive.server.mcp.times import time_from_words
 from hive.server.mcp.tools import PROFILES, tools
 from tests.server.mcp.test_arguments import Host
 
@@ -53,6 +53,43 @@ def test_times_and_durations_can_be_words(host):
     host.use("link", subject="Ann", relation="runs", object="Depot", valid_from="last month")
     assert host.use("kg_query", entity="Ann", valid_at="today")["links"]
     assert "is not a valid time" in host.error("list", since="a while back")
+
+
+@pytest.mark.parametrize("given", [{"ttl_s": "6M"}, {"expires_at_ms": "now+6M"}])
+def test_a_capital_m_is_neither_minutes_nor_months(host, given):
+    ((name, text),) = given.items()
+    refusal = host.error("store", content="Lease", **given)
+    assert f"{name} {text!r} is ambiguous" in refusal
+    assert f"{text[:-1]}mo" in refusal
+    assert texts(host) == []
+
+
+def test_a_write_shows_the_expiry_that_it_set(host):
+    def days(written):
+        stored = host.served.operator.get(written["id"])
+        shown = written.get("expires_at_ms") or parse_time(written["expires"], "expires")
+        assert shown // 1_000 == stored["expires_at_ms"] // 1_000
+        return round((shown - stored["hlc_ms"]) / 86_400_000)
+
+    lasting = host.use("store", content="Deed")
+    assert not {"expires", "expires_at_ms"} & lasting.keys()
+    assert days(host.use("store", content="Lease", ttl_s="6mo")) == 180
+    assert days(host.use("update", id=lasting["id"], ttl_s="2 Weeks")) == 14
+
+
+def test_a_batch_shows_its_expiries(served):
+    host = Host(served, "full", namespace="home/batch-expiries")
+    done = host.use("remember_many", items=[{"text": "a"}, {"text": "b", "ttl_s": "1d"}])
+    assert done["expiries_ms"] == [0, served.operator.get(done["ids"][1])["expires_at_ms"]]
+    assert "expiries_ms" not in host.use("remember_many", items=[{"text": "c"}])
+
+
+@pytest.mark.parametrize("given", [{"tags": [""]}, {"kinds": ["fact", ""]}, {"tags": ""}])
+def test_a_forget_refuses_an_empty_item(served, given):
+    host = Host(served, "full", namespace="home/empty-items")
+    tool = tools("full", recorded())
+    (name,) = (name for name in tool if tool[name].operation.name == "forget_matching")
+    assert "is empty" in host.error(name.removeprefix("memory_"), **given)
 
 
 def test_a_page_says_how_to_continue_a_moving_time(host):

@@ -1,9 +1,14 @@
-"""Reads the times and durations that a model writes in words, such as "yesterday" or "7d"."""
+"""Reads times, durations and lists as people and models write them: "yesterday", "7d", "a, b".
+
+The command line and the MCP tools both use these readers, and send the node the exact value.
+"""
 
 from __future__ import annotations
 
 import re
 from typing import Final
+
+from hive.errors import ConfigError
 
 _DAY_S: Final = 86_400
 _UNITS_S: Final = {
@@ -15,7 +20,9 @@ _UNITS_S: Final = {
     "mo|months?": 30 * _DAY_S,
     "y|years?": 365 * _DAY_S,
 }
-_DURATION: Final = re.compile(r"(?:(\d{1,6}(?:\.\d{1,3})?) ?|an? |one )?([a-z]+)")
+_DURATION: Final = re.compile(r"(?:(\d{1,10}(?:\.\d{1,3})?) ?|an? |one |(?=..))([a-z]+)")
+"""A unit of one letter needs a number, because "d" is what `${DAYS}d` gives if DAYS is not set."""
+_CAPITAL_M: Final = re.compile(r"(?<![A-Za-z\d])(\d+ ?)M(?![A-Za-z\d])")
 _PAST: Final = re.compile(r"(?:(?:the )?(?:last|past) |now ?- ?|-)(.+)|(.+) ago")
 _FUTURE: Final = re.compile(r"(?:in |now ?\+ ?|\+)(.+)|(.+) from now")
 _STARTS: Final = frozenset({"since", "valid_from", "created_at"})
@@ -25,8 +32,31 @@ TIME_ARGUMENTS: Final = frozenset({"until", *_STARTS, *_MOMENTS, *_ENDS})
 """Without the suffix `_ms`, which some of them have."""
 
 
-def duration_s(text: str) -> float | None:
-    """The seconds of "90s", "2 hours" or "a week"; None for other text."""
+def comma_separated(text: str) -> list[str]:
+    """The items of "a, b", without empty ones."""
+    return [item.strip() for item in text.split(",") if item.strip()]
+
+
+def duration_s(argument: str, text: str) -> float | None:
+    """The seconds of "90s", "2 hours" or "a week"; None for other text.
+
+    Raises `ConfigError`, which names `argument`, for the unit "M".
+    """
+    _require_clear_unit(argument, text)
+    return _seconds(text)
+
+
+def _require_clear_unit(argument: str, text: str) -> None:
+    """Units have no case here, but Grafana and Elasticsearch read "6M" as six months."""
+    if _CAPITAL_M.search(text):
+        minutes, months = (_CAPITAL_M.sub(rf"\1{unit}", text[:60]) for unit in ("min", "mo"))
+        raise ConfigError(
+            f"{argument} {text[:60]!r} is ambiguous",
+            hint=f"write {minutes!r} for minutes, or {months!r} for months",
+        )
+
+
+def _seconds(text: str) -> float | None:
     if not (found := _DURATION.fullmatch(text.strip().lower())):
         return None
     sizes = (size for names, size in _UNITS_S.items() if re.fullmatch(names, found[2]))
@@ -37,10 +67,12 @@ def time_from_words(argument: str, text: str, now_ms: int = 0) -> str | None:
     """ISO 8601 for one of `TIME_ARGUMENTS`; None unless the text is a time in words.
 
     A period includes all of itself: `since` "yesterday" is its start, and `until` is its end.
+    Raises `ConfigError` for the unit "M".
     """
     from hive.graph.model import format_time
     from hive.node import clocks
 
+    _require_clear_unit(argument, text)
     words = " ".join(text.lower().replace("_", " ").split())
     if words == "now" or not re.search("[a-su-y]", words):  # ISO 8601 has only "T" and "Z"
         return None
@@ -68,7 +100,7 @@ def _period(words: str, now_ms: int, *, looks_ahead: bool) -> tuple[int, int] | 
     future, past = _FUTURE.fullmatch(words), _PAST.fullmatch(words)
     distance = future or past
     is_calendar_unit = re.fullmatch("last (week|month|year)", words)
-    seconds = duration_s(distance[1] or distance[2] if distance else words)
+    seconds = _seconds(distance[1] or distance[2] if distance else words)
     if seconds is not None and not is_calendar_unit:
         sign = 1 if future or (looks_ahead and not past) else -1
         at_ms = now_ms // 1_000 * 1_000 + sign * round(seconds * 1_000)
