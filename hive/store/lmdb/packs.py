@@ -10,8 +10,7 @@ first.
 
 A pack omits what can be computed: `previous`, the audit paths of its batch, and the root of a
 receipt for one delta. Each delta keeps one digest. That is its id if it has a body, and otherwise
-its commitment. So reading a live delta hashes only the erased ones directly before it. After a long
-sequence of them it keeps its `previous`, and hashes none.
+its commitment. So reading a live delta hashes only the erased ones directly before it.
 
 Bodies are not compressed, so a search of the file's bytes still finds every text. The exception is
 a *bare forget*, which names one target and gives no reason. Its body is in the compressed part,
@@ -45,8 +44,6 @@ from hive.wire.ids import DIGEST_BYTES, ZERO_DIGEST, DeltaId
 
 PACKS_READ: Final = 64
 """The size of the cache of decoded packs, up to about 100 kB each."""
-HASHED_COUNT_MAX: Final = 3
-"""The most erased deltas that a read of a live one hashes."""
 
 _FRONT: Final = struct.Struct(">BB8s?I")
 _NO_DICTIONARY: Final = bytes(8)
@@ -228,9 +225,10 @@ def encode_pack(rows: Sequence[Held], forgets: Mapping[int, bytes], dictionary: 
     """
     deltas = [held.delta for held in rows]
     tree = merkle.levels([delta.id for delta in deltas])
+    indexes: dict[bytes, int] = {delta.id: nth for nth, delta in enumerate(deltas)}
     fields = (
-        _fields_of(held.delta, nth, previous, merkle.path(tree, nth), forgets.get(held.row, b""))
-        for nth, (held, previous) in enumerate(zip(rows, _previous_of(deltas), strict=True))
+        _fields_of(held.delta, nth, indexes, merkle.path(tree, nth), forgets.get(held.row, b""))
+        for nth, held in enumerate(rows)
     )
     bare_forgets = tuple(delta.body if is_bare_forget(delta) else b"" for delta in deltas)
     bodies = [b"" if bare else delta.body for bare, delta in zip(bare_forgets, deltas, strict=True)]
@@ -256,25 +254,11 @@ def _digest_of(delta: Delta) -> bytes:
     return ZERO_DIGEST if is_bare_forget(delta) else delta.id
 
 
-def _previous_of(deltas: Sequence[Delta]) -> Iterator[int | bytes]:
-    """Yields `_Fields.previous` for each delta."""
-    indexes: dict[bytes, int] = {}
-    hashed_counts: dict[bytes, int] = {}  # by id, the erased headers that computing it hashes
-    for nth, delta in enumerate(deltas):
-        previous = delta.header.previous
-        hashed_count = hashed_counts.get(previous, 0)
-        is_slow = (
-            hashed_count > HASHED_COUNT_MAX and delta.body and delta.header.kind != Kind.FORGET
-        )
-        yield previous if is_slow or previous not in indexes else nth - indexes[previous]
-        indexes[delta.id] = nth
-        hashed_counts[delta.id] = 0 if delta.body else hashed_count + 1
-
-
 def _fields_of(
-    delta: Delta, nth: int, previous: int | bytes, own_path: tuple[bytes, ...], forget: bytes
+    delta: Delta, nth: int, indexes: Mapping[bytes, int], own_path: tuple[bytes, ...], forget: bytes
 ) -> _Fields:
     header, proof = delta.header, delta.proof
+    distance = nth - indexes.get(header.previous, nth)
     receipt: tuple[Any, ...] = (b"", False, b"", 0, ())
     if delta.receipt:
         found = parse_receipt_untrusted(delta.receipt)
@@ -285,7 +269,7 @@ def _fields_of(
         (
             (header.federation, header.namespace, header.author, header.writer, header.leaf),
             header.sequence - nth,
-            previous,
+            distance if distance > 0 else header.previous,
             (
                 header.hlc,
                 header.epochs,

@@ -5,12 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import State, head_after
 from hive.memory.deltas.run import joined
 from hive.protocol.ports import DropBody, PutDelta, PutRun, Row, Truncate, VoidDelta
 from hive.store.backups.backup import back_up
-from hive.store.lmdb import packing, packs
+from hive.store.lmdb import packing
 from hive.store.lmdb.blocks import is_pack
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.erasure.body_scan import scan_bodies
@@ -187,16 +186,6 @@ def test_a_damaged_pack_of_forgets_is_repaired(tmp_path):
             )
             assert [(damaged.delta(x.id).delta, damaged.forgets_of(x.id)) for x in BATCH] == before
             assert check(damaged) == ()
-
-
-def test_reading_a_live_delta_hashes_few_erased_headers(tmp_path, monkeypatch):
-    with LmdbStore(tmp_path, CONFIG) as store:
-        store.apply([PutRun(joined(BATCH)), *(DropBody(delta.id) for delta in BATCH[:-1])])
-        rewrite(store)
-        hashed, id_of = [], Header.id_of
-        monkeypatch.setattr(Header, "id_of", lambda header: hashed.append(header) or id_of(header))
-        assert store.delta_to_show(BATCH[-1].id).delta.header == BATCH[-1].header
-        assert len(hashed) <= packs.HASHED_COUNT_MAX
 
 
 @contextmanager
