@@ -48,6 +48,7 @@ EXEMPTIONS = {
             "hive/store/cut_off.py",
             "hive/store/lmdb/blocks.py",
             "hive/store/lmdb/folded_forgets.py",
+            "hive/store/lmdb/packs.py",
             "hive/protocol/ingress/",
         ),
         *("hive/protocol/persistence/", "hive/protocol/erasure/deadlines.py"),
