@@ -15,7 +15,7 @@ import json
 from array import array
 from bisect import bisect_left, insort
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -106,14 +106,15 @@ class ImportIndex:
         self.end = 0
         """The offset after the last block that it has read."""
 
-    def of(self, namespace: str) -> NamespaceIndex:
-        """It first reads what was appended to the file."""
+    def of(self, namespace: str, gaps: Mapping[int, int] | None = None) -> NamespaceIndex:
+        """It first reads what was appended to the file, without the runs of erasures in `gaps`."""
         if self.end > self._log.size_bytes():  # the file was replaced
             self._namespaces.clear()
             self.end = 0
-        for block, end in self._log.read(self.end):
+        for block, end in self._log.read(self.end, gaps=gaps):
             if not is_erasure_block(block.content):
-                self._namespaces[block.namespace].add(block.content, self.end)
+                offset = gaps.get(self.end, self.end) if gaps else self.end
+                self._namespaces[block.namespace].add(block.content, offset)
             self.end = end
         return self._namespaces.get(namespace) or NamespaceIndex()
 

@@ -152,13 +152,14 @@ async def import_history(
     key = await call.shared.cursors.key(node, "import-history", call.agent, name)
     offset = _offset_in(call, key, cursor)
     log = ImportLog(node.home.path)
+    gaps = await node.kinds.erasures.gaps()
     is_outline = False
     if outline and not node.pool:  # another node of a pool may answer the next call
-        async with node.kinds.imports.indexed(name) as (index, end):
+        async with node.kinds.imports.indexed(name, gaps) as (index, end):
             is_outline = bool(cursor) or index.agents_from is None
             blocks = log.read_at(index.outline(offset), name)
     if not is_outline:
-        blocks = log.read(offset, name, await node.kinds.erasures.gaps())
+        blocks = log.read(offset, name, gaps)
     found, has_more = await trio.to_thread.run_sync(_page_of, blocks)
     if is_outline and not has_more:
         cursor = _cursor_at(call, key, end)
@@ -193,7 +194,8 @@ async def import_rows(
     name = readable_namespace(call, namespace)
     call.disclose(name)
     key = await call.shared.cursors.key(call.node, "import-history", call.agent, name)
-    async with call.node.kinds.imports.indexed(name) as (index, end):
+    gaps = await call.node.kinds.erasures.gaps()
+    async with call.node.kinds.imports.indexed(name, gaps) as (index, end):
         end = _offset_in(call, key, until) if until else end
         offsets = index.rows(sources, _offset_in(call, key, cursor), end)
         holders = await trio.to_thread.run_sync(index.sources_with, digests) if digests else []

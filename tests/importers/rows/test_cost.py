@@ -62,8 +62,8 @@ def test_the_node_reads_only_the_blocks_that_it_returns(space, monkeypatch):
     read_at = ImportLog.read_at
 
     def counted(function):
-        def blocks(*arguments):
-            for block, end in function(*arguments):
+        def blocks(*arguments, **options):
+            for block, end in function(*arguments, **options):
                 lengths.append(len(block.content))
                 yield block, end
 

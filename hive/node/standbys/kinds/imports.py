@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 
 import trio
@@ -29,11 +29,13 @@ class ImportHistory(Kind):
         self._index_lock = trio.Lock()
 
     @asynccontextmanager
-    async def indexed(self, namespace: str) -> AsyncIterator[tuple[NamespaceIndex, int]]:
+    async def indexed(
+        self, namespace: str, gaps: Mapping[int, int]
+    ) -> AsyncIterator[tuple[NamespaceIndex, int]]:
         """The namespace's index, and the offset up to which that is complete."""
         async with self._index_lock:
             try:
-                index = await trio.to_thread.run_sync(self._index.of, namespace)
+                index = await trio.to_thread.run_sync(self._index.of, namespace, gaps)
             except OSError as error:
                 raise fault_of(error) from None
             yield index, self._index.end if index.agents_from is None else index.agents_from
