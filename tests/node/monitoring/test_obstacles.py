@@ -126,6 +126,17 @@ def test_a_standby_that_was_away_for_a_day_warns_from_its_first_read(in_world, a
     in_world(scenario, names=OWN, setup=add_standby, is_governed=False)
 
 
+def test_a_standby_warns_from_its_first_read_after_a_suspend_within_its_record(in_world):
+    async def scenario(world):
+        await world.advance(10)
+        assert await warnings(world, SECOND) == []
+        world.partition(SECOND)
+        world._environment.clock.jump(20)
+        assert await warnings(world, SECOND)
+
+    in_world(scenario, names=OWN, setup=add_standby, is_governed=False)
+
+
 def test_a_lone_node_never_warns_of_missed_writes(in_world):
     async def scenario(world):
         await world.jump(3)
