@@ -796,10 +796,11 @@ class IssuerService:
         has_newer_key = (
             signer is not None and getattr(signer.record, "generation", 0) < issuer.generation
         )
-        implied = {ISSUER_KEY} if has_standby_mark(own.record.capabilities) else set()
-        has_other_keys = keys_of_node(own.record) != self._keys_on_disk() | implied
+        # A key that has gone leaves the tag at the next renewal. Renewing at once would replace
+        # the datagram key, and `hive keys recover` would then refuse the latest backup.
+        has_gained_keys = bool(self._keys_on_disk() - keys_of_node(own.record))
         rights = self.standby_role.own_rights(own.record, issuer)
-        return has_newer_key or has_other_keys or rights not in ((), own.record.capabilities)
+        return has_newer_key or has_gained_keys or rights not in ((), own.record.capabilities)
 
 
 def require_own_signature(letter: RenewalLetter) -> None:
