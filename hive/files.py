@@ -3,7 +3,7 @@
 `replace` is the one function that puts a file or folder in the place of another:
 
 - A symbolic link stays, and what it points to is replaced.
-- The new file gets the owner and mode of the old one.
+- The new file gets the owner, mode and access list of the old one.
 - A folder that exists is never renamed, since it may be a mount point. It receives the new files.
 - The last step for each file is one rename, so a crash leaves the old content or all of the new.
 
@@ -17,6 +17,7 @@ import errno
 import os
 import shutil
 import stat
+import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -26,6 +27,7 @@ from hive import system
 
 _NOT_OFFERED: Final = (errno.EPERM, errno.EINVAL, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP)
 """How a system refuses an owner or a mode: for this user, in this container, or on FAT."""
+_ACCESS_LIST: Final = "system.posix_acl_access"
 
 
 class DanglingLink(FileNotFoundError):
@@ -112,13 +114,14 @@ def replace(
 
 
 def _prepare(new: Path, old: Path, mode: int | None) -> None:
-    """Gives the new file the old one's owner and mode, and makes it durable."""
+    """Gives the new file the old one's owner, mode and access list, and makes it durable."""
     descriptor = os.open(new, os.O_RDONLY | os.O_NOFOLLOW)
     try:
         if system.exists(old):
             status = old.stat()
             mode = stat.S_IMODE(status.st_mode) if mode is None else mode
             _set_owner(descriptor, status)
+            _copy_access_list(descriptor, old)
         if mode is not None:
             with _if_offered():
                 os.fchmod(descriptor, mode)
@@ -136,6 +139,20 @@ def _set_owner(descriptor: int, wanted: os.stat_result) -> None:
     if present.st_uid != wanted.st_uid:
         with _if_offered():
             os.fchown(descriptor, wanted.st_uid, -1)
+
+
+def _copy_access_list(descriptor: int, old: Path) -> None:
+    """With a POSIX access list, the mode's group bits are its mask, and not the group's rights.
+
+    If the old file has no list, the new one loses the list that it inherited from its folder.
+    """
+    if sys.platform != "linux":
+        return
+    with _if_offered():
+        if _ACCESS_LIST in os.listxattr(old):
+            os.setxattr(descriptor, _ACCESS_LIST, os.getxattr(old, _ACCESS_LIST))
+        elif _ACCESS_LIST in os.listxattr(descriptor):
+            os.removexattr(descriptor, _ACCESS_LIST)
 
 
 @contextmanager

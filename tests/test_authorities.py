@@ -19,8 +19,8 @@ from hive.client.http import http_options
 PEM = serialization.Encoding.PEM
 
 
-def certificate(name, key, signer, extension):
-    names = map(x509.Name.from_rfc4514_string, ("CN=ca", f"CN={name}"))
+def certificate(name, key, signer, extension, issuer="ca"):
+    names = map(x509.Name.from_rfc4514_string, (f"CN={issuer}", f"CN={name}"))
     dates = datetime(2020, 1, 1), datetime(2120, 1, 1)
     builder = x509.CertificateBuilder(*names, key.public_key(), 1, *dates)
     return builder.add_extension(extension, True).sign(signer, hashes.SHA256()).public_bytes(PEM)
@@ -39,6 +39,7 @@ def url(tmp_path, monkeypatch):
     for name, signer in (("ca.pem", ca), ("other.pem", other)):
         is_authority = x509.BasicConstraints(True, None)
         (tmp_path / name).write_bytes(certificate("ca", signer, signer, is_authority))
+    (tmp_path / "issuing.pem").write_bytes(certificate("ca", ca, other, is_authority, "root"))
     address = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
     secret = key.private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
     (tmp_path / "server.pem").write_bytes(certificate("server", key, ca, address) + secret)
@@ -67,3 +68,7 @@ def test_a_named_authority_is_accepted_and_verification_stays_on(url, tmp_path):
     assert is_accepted(url, http_options(url, "token", None, ca)["verify"])
     assert not is_accepted(url, client_context(tmp_path / "other.pem"))
     assert not is_accepted(url.replace("127.0.0.1", "localhost"), client_context(ca))
+
+
+def test_an_intermediate_authority_is_enough_as_the_anchor(url, tmp_path):
+    assert is_accepted(url, client_context(tmp_path / "issuing.pem"))

@@ -1,5 +1,7 @@
 import errno
 import os
+import struct
+import sys
 
 import pytest
 
@@ -35,6 +37,26 @@ def test_the_content_is_synced_before_the_rename_and_the_directory_after(path, w
         (path.stat().st_ino, path.stat().st_size, False),
         (path.parent.stat().st_ino, path.parent.stat().st_size, True),
     ]
+
+
+def access_list(user):
+    """Linux's form of `user::rw-, user:USER:rw-, group::---, mask::rw-, other::---`."""
+    nobody = 2**32 - 1
+    entries = [(1, 6, nobody), (2, 6, user), (4, 0, nobody), (16, 6, nobody), (32, 0, nobody)]
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has these attributes")
+def test_a_file_keeps_its_access_list_and_gains_none_from_its_folder(path):
+    name = "system.posix_acl_access"
+    plain = path.with_name("plain")
+    plain.touch(0o640)
+    os.setxattr(path, name, access_list(1234))
+    os.setxattr(path.parent, "system.posix_acl_default", access_list(4321))
+    replace_file(path, b"new")
+    replace_file(plain, b"new")
+    assert os.getxattr(path, name) == access_list(1234)
+    assert name not in os.listxattr(plain)
 
 
 def test_a_failed_write_leaves_only_the_old_file(path):

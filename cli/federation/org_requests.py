@@ -87,12 +87,14 @@ def requests(
         return
     found = session.call("org_requests", at=at or "", closed=closed)
     found["requests"] = [each for each in found["requests"] if name in (None, each["name"])]
-    session.emit(found, "\n\n".join(map(describe_request, found["requests"])) or "No requests.")
-    if found["unanswered"]:
+    has_asked = bool(at) or session.is_node_running()
+    nothing = "No requests on this node." if found["unanswered"] else "No requests."
+    session.emit(found, "\n\n".join(map(describe_request, found["requests"])) or nothing)
+    if not has_asked:
+        session.say("This node is not running, so other nodes were not asked.")
+    elif found["unanswered"]:
         names = unbroken(", ".join(found["unanswered"]))
         session.say(f"No answer from {names}: unreachable, or an older release.")
-    if not at and not session.is_node_running():
-        session.say("This node is not running, so other nodes were not asked.")
 
 
 @command("approve", example="hive org approve bell --fingerprint k3vq-7mzd-a2xe-pw6n-r4ty-bc5h")

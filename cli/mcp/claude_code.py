@@ -7,6 +7,9 @@ None of the obvious sources is right in every case, as observed with version 2.1
 | `CLAUDE_PROJECT_DIR`, and the server's working folder | the old folder | right |
 | An event's `cwd` | right | the shell's folder |
 | The name of the transcript's folder, and the first MCP root | right | right |
+
+`CLAUDE_CODE_PROJECT_DIR_NAME` gives the transcript's folder any name. The transcript's own record
+of each `/cd` then decides.
 """
 
 from __future__ import annotations
@@ -29,11 +32,22 @@ def starting_folder() -> str:
 
 
 def conversation_folder(cwd: str, transcript: str) -> str:
-    """The folder after which the transcript's folder is named, or else `cwd`."""
+    """The folder after which the transcript's folder is named, or else the last one of `/cd`.
+
+    Without either, it is where Claude Code was started. Only if that is unknown is it `cwd`.
+    """
     name = Path(transcript).parent.name[:_NAME_LENGTH_MAX]
     folders = [cwd, *map(str, Path(cwd).parents), starting_folder()]
     named = (folder for folder in folders if name and _name_of(folder) == name)
-    return next(named, cwd or starting_folder())
+    return next(named, "") or _last_move(transcript) or starting_folder() or cwd
+
+
+def _last_move(transcript: str) -> str:
+    """The folder of the last `/cd`, or "". A new conversation has no transcript yet."""
+    if not os.path.isfile(transcript):
+        return ""
+    with open(transcript, "rb") as file:
+        return ["", *_values(file, "relocatedCwd")][-1]
 
 
 def _name_of(folder: str) -> str:

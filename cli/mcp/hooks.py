@@ -36,8 +36,11 @@ REMOVED_NOTICE: Final = (
 _CURSOR_EVENTS: Final = ("sessionStart", "beforeSubmitPrompt")
 _HOOK_CONTEXT: Final = re.compile(r"\A<hook_context>[^<]*</hook_context>")
 """`gemini -p` puts the output of the first hook in front of the prompt."""
-_TASK_NOTICE: Final = re.compile(r"\s*<task-notification>")
-"""Claude Code submits the end of a background task as a prompt."""
+_GENERATED_PROMPT: Final = re.compile(
+    r"\s*(Another Claude session sent a message:\s*)?"
+    r"<(task-notification|agent-message|cross-session-message)[\s>]"
+)
+"""Claude Code submits the end of a background task, and another agent's message, as a prompt."""
 
 
 def read_event(stream: BinaryIO) -> Event:
@@ -66,7 +69,7 @@ def read_event(stream: BinaryIO) -> Event:
         is_compressing or given.get("source") in ("clear", "compact"),
         possible_senders(event),
         given.get("source") == "resume",
-        given.get("source") != "fork" and not _TASK_NOTICE.match(given.get("prompt", "")),
+        given.get("source") != "fork" and not _GENERATED_PROMPT.match(given.get("prompt", "")),
     )
 
 

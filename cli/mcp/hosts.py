@@ -9,7 +9,8 @@ import sys
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from hive.paths import read_path, user_folder
+from hive.errors import ConfigError
+from hive.paths import user_folder
 
 HOSTS: Final = {
     "claude-code": "Run this command",
@@ -30,6 +31,12 @@ NOTES: Final = {
     "its MCP settings open.",
 }
 """Printed after the settings."""
+_FOLDER_VARIABLES: Final = {
+    "claude-code": "CLAUDE_CONFIG_DIR",
+    "codex": "CODEX_HOME",
+    "gemini": "GEMINI_CLI_HOME",
+    "opencode": "XDG_CONFIG_HOME",
+}
 COMPRESSION_EVENT: Final = "PreCompress"
 APPROVAL: Final = (
     "Without asking you, the model can store, change and erase memories wherever its agent may, "
@@ -130,11 +137,24 @@ def settings(host: str, command: list[str], env: dict[str, str]) -> tuple[dict[s
     return data, json.dumps(data, indent=2)
 
 
+def require_expanded_folder(host: str) -> None:
+    """Raises `ConfigError` if the variable that moves the host's settings starts with `~`.
+
+    Claude Code takes that for a folder in each working folder, and Codex does not start.
+    """
+    variable = _FOLDER_VARIABLES.get(host, "")
+    if (value := os.environ.get(variable, "")).startswith("~"):
+        raise ConfigError(
+            f"{variable} is {value}, but {INSTALLABLE[host].title} does not expand `~`",
+            hint=f'give the full path, as in export {variable}="$HOME/{value.partition("/")[2]}"',
+        )
+
+
 def settings_paths(host: str) -> tuple[Path, Path]:
-    """The files of the server and of the hooks."""
+    """The files of the server and of the hooks. Like the hosts, it does not expand `~`."""
 
     def folder(variable: str, default: str = "") -> Path:
-        return read_path(os.environ.get(variable) or user_folder() / default).absolute()
+        return Path(os.environ.get(variable) or user_folder() / default).absolute()
 
     match host:
         case "claude-code":

@@ -16,7 +16,14 @@ from typing import Any, Final, NamedTuple
 from hive.errors import ConfigError
 from hive.paths import NO_USER_FOLDER
 
-from .hosts import COMPRESSION_EVENT, INSTALLABLE, program, settings, settings_paths
+from .hosts import (
+    COMPRESSION_EVENT,
+    INSTALLABLE,
+    program,
+    require_expanded_folder,
+    settings,
+    settings_paths,
+)
 from .settings_files import SettingsFile
 
 CLAUDE_RULE: Final = "mcp__hive"
@@ -54,6 +61,7 @@ class Setup(NamedTuple):
 
 def edit(setup: Setup, *, undo: bool) -> list[SettingsFile]:
     """The files that must change, edited and not yet saved."""
+    require_expanded_folder(setup.host)
     paths = settings_paths(setup.host)
     if any(path.is_relative_to(NO_USER_FOLDER) for path in paths):
         raise ConfigError(

@@ -29,7 +29,7 @@ from .options import (
     viewing_agent,
     where_options,
 )
-from .reach import check_reach, reach_option, reach_options, say_reach
+from .reach import check_reach, reach_option, reach_options, say_nothing_found, say_reach
 from .watch import event_line
 
 SUMMARY_WIDTH: Final = 60
@@ -181,7 +181,7 @@ def _emit_page(
     if count:
         session.say(count)
     if not session.is_json and not text:
-        session.say(if_empty)
+        say_nothing_found(session, if_empty)
     if not session.is_json and page.get("final"):
         session.say("Final: nothing will be added at or before that time.")
     if not session.is_json and page["cursor"]:

@@ -18,6 +18,7 @@ from hive.errors import ConfigError, StateError
 from hive.node.layout import CONFIG_FILE
 from hive.node.ownership import require_owner
 
+from ..common.builds import is_unknown_to_node
 from ..common.command import F
 from ..common.flags import refuse_flags, typed_flags
 from ..common.output import counted, plain
@@ -391,6 +392,12 @@ def _previewed(importers: Sequence[Importer], doubt: str) -> Outcome:
     report = _total(importer.preview.counts() for importer in importers)
     examples: dict[str, list[str]] = {}
     for importer in importers:
+        try:
+            importer.check_dry_run()
+        except ConfigError as error:
+            if not is_unknown_to_node(error):
+                raise
+            report.warnings.append("the node runs an earlier release, so no policy was checked")
         report.warnings += importer.warnings
         report.missing_sources += importer.missing_sources
         examples = importer.preview.examples() | examples

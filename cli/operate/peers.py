@@ -34,7 +34,8 @@ def peers(session: Session, is_tree: bool) -> None:
     """List known peers with their state and location.
 
     A member that this node has not met since its start is absent, or expired once its record is.
-    The path is udp, or where UDP is blocked tcp or proxy.
+    Without a running node, each member's state is unknown. The path is udp, or where UDP is
+    blocked tcp or proxy.
 
     In the tree, one star marks a cell's super-peers and two stars mark those that represent the
     cluster. Nodes of one organisation that share a name are labelled NAME#ID.
@@ -46,11 +47,11 @@ def peers(session: Session, is_tree: bool) -> None:
     found = session.call("peers")
     labelled = [{**peer, "name": peer.get("label", peer["name"])} for peer in found["peers"]]
     known = {peer["peer"] for peer in labelled}
-    absent = [each for each in found.get("absent", ()) if each["peer"] not in known]
-    labelled += [{**each, "name": each["label"]} for each in absent]
+    members = (*found.get("absent", ()), *found.get("unchecked", ()))
+    labelled += [{**each, "name": each["label"]} for each in members if each["peer"] not in known]
     rows = [tuple(_cell(peer.get(column, "")) for column in _COLUMNS) for peer in labelled]
     session.emit(found, table([tuple(_COLUMNS.values()), *rows]) if rows else "")
-    if not rows and not session.is_json:
+    if not (rows or session.is_json or found.get("warnings")):
         session.say("No peers are known. A node finds them while it runs; `hive invite` adds one.")
 
 

@@ -26,6 +26,8 @@ def purge(session: Session, dry_run: bool, yes: bool) -> None:
     foreign = session.call("foreign_data")["namespaces"]
     listing = "\n".join(f"{name}: {entries(count)}" for name, count in foreign.items())
     home = Home(session.home)
+    if foreign and dry_run and session.is_node_running():
+        session.say("warning: the node runs, so the real run needs `hive down` first")
     if foreign and not dry_run:
         if session.is_node_running():
             raise StateError("the node is running", hint="stop it first: `hive down`")

@@ -59,6 +59,8 @@ def restore(
     from hive.store.import_log import ImportLog
 
     if dry_run:
+        if session.is_node_running():
+            session.say("warning: the node runs, so the real run needs `hive down` first")
         _try_backup(session, directory, allow_damage, backup_passphrase_fd)
         return
     home = session.home

@@ -7,17 +7,18 @@ from typing import TYPE_CHECKING
 
 import click
 
-from hive.errors import HiveError, NotFound
+from hive.errors import HiveError, NotFound, StoreError
 from hive.files import inherit_owner
 
 from ..common.command import command
 from ..common.new_node import upgrade_new_home
-from ..common.output import counted, plain
+from ..common.output import STORE, counted, plain
 from ..common.session import Session
 from ..mcp.hosts import APPROVAL, INSTALLABLE
 
 if TYPE_CHECKING:
     from ..mcp.installing import Setup
+    from ..mcp.settings_files import SettingsFile
 
 
 @command("install", example="hive mcp install codex --capture")
@@ -53,12 +54,10 @@ def install(
         raise click.UsageError("Cursor waives approval only in its own settings: omit --approve")
     setup = Setup(host, session.home, agent or host, approve, capture)
     files, notes, checks = edit(setup, undo=undo), [], []
+    refusal = _refusal_of(files, setup, undo=undo)
     if not dry_run:
-        by_hand = "make the changes that --dry-run prints"
-        if not undo:
-            by_hand += f", after `hive init` if needed and `hive agent issue {setup.agent}`"
-        for each in files:
-            each.require_writable(by_hand)
+        if refusal:
+            raise refusal
         if not undo:
             notes = _prepare(session, setup)
             files = edit(setup, undo=undo)  # that took seconds, and a running host saves settings
@@ -72,7 +71,7 @@ def install(
         notes.append(f"Approval is waived. {APPROVAL}")
     steps = [about.step, *([] if approve else filter(None, [about.unasked]))]
     if dry_run:
-        steps = ["repeat without --dry-run. No file was changed."] if files else []
+        steps = ["repeat without --dry-run. No file was changed."] if files and not refusal else []
     elif undo:
         steps = [f"restart {about.title}."] if files else []
     changes = [{"path": str(each.path), "diff": each.diff()} for each in files]
@@ -84,6 +83,22 @@ def install(
     result = {"host": host, "agent": setup.agent, "dry_run": dry_run, "changes": changes}
     result |= {"checks": checks, "notes": notes, "steps": steps}
     session.emit(result, plain("\n".join(lines)))
+    if refusal:  # only now, because its hint tells the user to make the printed changes
+        session.say(f"error: {refusal}; {refusal.hint}")
+        click.get_current_context().exit(STORE)
+
+
+def _refusal_of(files: list[SettingsFile], setup: Setup, *, undo: bool) -> StoreError | None:
+    """The error for the first of the files that is read-only."""
+    by_hand = "make the changes that --dry-run prints"
+    if not undo:
+        by_hand += f", after `hive init` if needed and `hive agent issue {setup.agent}`"
+    try:
+        for file in files:
+            file.require_writable(by_hand)
+    except StoreError as error:
+        return error
+    return None
 
 
 def _summary(title: str, file_count: int, *, is_dry_run: bool, is_undone: bool) -> str:

@@ -81,6 +81,7 @@ def promote(session: Session, invite: str, *, is_up: bool, is_dry_run: bool) -> 
     """Makes the home's node a full standby, whether it runs or not."""
     warn_ignored("because this home has already joined", *_FOR_NEW_NODES)
     if is_dry_run:
+        session.call("issuer_standby", invite=invite, dry_run=True)
         text = "This node would become a full standby, and keep its data. Nothing was changed."
         session.emit({"dry_run": True, "home": str(session.home)}, text)
         return

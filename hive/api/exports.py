@@ -14,6 +14,7 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.audit import is_read_log
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Head, Held, State
+from hive.memory.projects import has_own_records
 from hive.memory.proofs.bundle import (
     DELTA_COUNT_MAX,
     FILE_BYTES_MAX,
@@ -167,7 +168,8 @@ def _below(reader: StoreReader, namespace: str | None) -> list[str]:
     """The namespaces below one: they may be meant for others, and are exported by their names."""
     if namespace is None:
         return []
-    return list(reader.namespaces(namespace, namespace)) if namespace else []
+    names = reader.namespaces(namespace, namespace) if namespace else ()
+    return [name for name in names if not has_own_records(name)]
 
 
 async def _bundle(node: Node, deltas: Sequence[Delta]) -> bytes:

@@ -81,8 +81,14 @@ def first_voters(node: Node) -> Sequence[Voter]:
 
 async def enable_solo(node: Node) -> None:
     """Starts the log with `first_voters` and this node's root key, unless it is enabled."""
+    if charter := await solo_charter(node):
+        await decide(node, SubmitCharter(charter))
+
+
+async def solo_charter(node: Node) -> bytes | None:
+    """What `enable_solo` would submit, if anything. Raises if this node's key is not enough."""
     if node.governance.is_enabled:
-        return
+        return None
     voters = [voter.node.hex() for voter in first_voters(node)]
     file = await signing.run(draft_charter, node, ENABLE, voters)
     now_ms = clocks.read().wall_us // 1_000
@@ -91,7 +97,7 @@ async def enable_solo(node: Node) -> None:
             "governance is not enabled in this federation",
             hint="the root's holders enable it with `hive governance enable`",
         )
-    await decide(node, SubmitCharter(file.signed.to_body()))
+    return file.signed.to_body()
 
 
 async def require_protocol(node: Node, protocol: int) -> None:

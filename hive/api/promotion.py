@@ -29,7 +29,7 @@ _CLOCK_TICK_S: Final = 0.002
 _PERSONAL_SETTINGS: Final = ("namespace", "namespace_aliases")
 
 
-async def promote(node: Node, invite_text: str) -> list[str]:
+async def promote(node: Node, invite_text: str, *, is_dry_run: bool = False) -> list[str]:
     """Redeems a standby's invite. Returns the changed settings, which apply after a restart.
 
     The same invite continues an interrupted attempt.
@@ -40,6 +40,8 @@ async def promote(node: Node, invite_text: str) -> list[str]:
         return []
     invite = enrolment.read_node_invite(invite_text, node.home.path)
     _require_fitting(node, invite)
+    if is_dry_run:
+        return []
     letter = node.home.path / enrolment.LETTER_FILE
     proxy = node.settings.outbound_proxy
     request = replace(enrolment.node_request(invite, node.keyring, "", "", ""), kind=PROMOTION)

@@ -10,6 +10,7 @@ So `ReadGate.release` checks the finished answer, and nothing is awaited after i
 - No delta that the answer quotes is forgotten or hidden. The gate finds stored text by its type
   (`hive.memory.stored_text`), and the deltas of a bundle through `Call.quote`.
 - The answer has a warning for each obstacle that `currency.obstacles` finds for the read.
+- An answer that needs other nodes has a warning if this node has no network.
 
 An outdated read runs again, which also corrects its counts and suggestions. The last attempt
 instead drops the outdated entries, so that a stream of forgets cannot starve a reader. It also
@@ -41,6 +42,10 @@ RIGHTS_LIFE_MS: Final = 10
 NAMES_LEFT_OUT: Final = (
     "Suggestions and counted names are left out, because entries were forgotten or became "
     "unreadable while this answer was prepared. Ask again."
+)
+NOT_RUNNING: Final = (
+    "This node is not running, so it cannot know what other nodes have or whether they are "
+    "reachable. `hive up` starts it."
 )
 
 
@@ -132,6 +137,12 @@ class ReadGate:
             error.hint = " ".join([*self._warnings(), error.hint]).strip()
 
     def _warnings(self) -> list[str]:
+        node = self._call.node
+        needs_peers = self._operation.reports_on_other_nodes or not self._is_local
+        is_uninformed = needs_peers and node.address is None and node.governance.has_other_nodes()
+        return [*self._currency_warnings(), *([NOT_RUNNING] if is_uninformed else [])]
+
+    def _currency_warnings(self) -> list[str]:
         if self._catch_up_warnings or not self._warns:
             return self._catch_up_warnings
         return currency_warnings(self._call, is_local=self._is_local)

@@ -20,6 +20,11 @@ UNNAMED_ORG: Final = "home"
 """The organisation of a home that was created without a name."""
 
 
+def has_own_records(namespace: str) -> bool:
+    """Whether the namespace holds hive's announcements of projects, and no user's memories."""
+    return namespace.endswith(f"/{ANNOUNCEMENTS}")
+
+
 def is_whole_org(personal: str) -> bool:
     """Whether the organisation's other nodes are this person's, and not their colleagues'."""
     return personal.partition("/")[2] in ("", UNNAMED_ORG)

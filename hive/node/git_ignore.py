@@ -7,7 +7,7 @@ from fnmatch import fnmatch
 from pathlib import Path
 from typing import Final
 
-from hive.files import replace_file
+from hive.files import rename_durably, replace_file, staging
 
 IGNORE_FILE: Final = ".gitignore"
 OWN_NAMES: Final = (
@@ -52,12 +52,24 @@ _HEADING: Final = b"# hive's keys and memories"
 
 
 def hide_from_git(home: Path) -> None:
-    """Ignores the whole folder, or only hive's files if it also has others. Raises `OSError`."""
+    """Ignores the whole folder, or only hive's files if it also has others. Raises `OSError`.
+
+    git does not follow a `.gitignore` that is a symbolic link. A file with the same rules therefore
+    takes the link's place, and the link's target stays as it is.
+    """
     file = home / IGNORE_FILE
     present = file.read_bytes() if file.exists() else b""
-    if _HEADING in present:
-        return
+    rules = present if _HEADING in present else _with_own_rules(home, present)
+    if file.is_symlink():
+        with staging(home / f"{IGNORE_FILE}.partial") as copy:
+            replace_file(copy, rules)
+            rename_durably(copy, file)
+    elif rules != present:
+        replace_file(file, rules)
+
+
+def _with_own_rules(home: Path, present: bytes) -> bytes:
     is_shared = not all(any(fnmatch(name, own) for own in OWN_NAMES) for name in os.listdir(home))
     patterns = [f"/{name}".encode() for name in OWN_NAMES] if is_shared else [b"*"]
     lines = [present.rstrip(b"\n")] if present else []
-    replace_file(file, b"\n".join([*lines, _HEADING, *patterns, b""]))
+    return b"\n".join([*lines, _HEADING, *patterns, b""])

@@ -36,6 +36,18 @@ def test_a_folder_that_has_other_files_keeps_them_in_git(tmp_path, added):
     assert added() == [IGNORE_FILE, "main.py"]
 
 
+@pytest.mark.parametrize("rules", ["secret.txt\n", "# hive's keys and memories\n*\n", None])
+def test_a_linked_ignore_file_becomes_one_that_git_reads(tmp_path, tmp_path_factory, added, rules):
+    target = tmp_path_factory.mktemp("dotfiles") / "ignore"
+    if rules:
+        target.write_text(rules)
+    (tmp_path / IGNORE_FILE).symlink_to(target)
+    Laptop(tmp_path).ask("init")
+    assert set(added()) <= {IGNORE_FILE}
+    assert (tmp_path / IGNORE_FILE).read_text().startswith(rules or "")
+    assert (target.read_text() if target.exists() else None) == rules
+
+
 def test_the_ignored_names_cover_the_inventory():
     names = {pattern.split("/")[0] for item in INVENTORY for pattern in item.files} - {IGNORE_FILE}
     assert [name for name in names if not any(fnmatch(name, own) for own in OWN_NAMES)] == []

@@ -80,6 +80,8 @@ class Sharing:
                 f"Private memories of this project: {status['private_count']:,}. "
                 f"`hive mcp share --namespace {namespace}` offers to share them."
             )
+        if self.is_dry_run and (status["is_shared"] or status["invited"]):
+            lines.append(_claims_line(namespace))
         if status["is_off"]:
             lines.append("Memory is turned off here; `hive mcp off --undo` turns it on.")
         self.session.emit(status, "\n".join(lines))

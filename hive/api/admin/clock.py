@@ -60,13 +60,17 @@ async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
         "is_primary_issuer": node.identity.issuer_service.is_open
         and not node.store.meta(STANDBY_META),
     }
-    if dry_run or not heads:
+    if not heads:
         return report
     if is_voter and len(electorate) > 1:
         raise StateError(
             f"node {call.node.own.name} is a voter, and its new identity could not vote",
             hint="remove it with `hive governance voters --voter NODE`, and add it back afterwards",
         )
+    if dry_run:
+        if node.address:
+            call.warnings.append("the node runs, so the real run needs `hive down` first")
+        return report
     if node.address:
         raise StateError("the node is running", hint="stop it first: `hive down`")
     if not await take_new_identity(node, is_online=True):

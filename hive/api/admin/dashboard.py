@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Final, NotRequired, Protocol, TypedDict
 
 from hive.api.calls.arguments import Prefix
-from hive.api.calls.call import Call
+from hive.api.calls.call import Call, CallScope
 from hive.api.calls.drafts import question
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
@@ -114,6 +114,7 @@ async def dashboard_summary(call: Call) -> View:
 @operation(read_only=True, cost=Cost.STORE)
 async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Count = 20) -> Found:
     """Search everything that this node stores. Unlike `recall`, it needs no agent."""
+    call.scope = CallScope(prefix, hides_own_records=True)
     text, namespaces = question(text), call.namespaces(prefix)
     if not (namespaces and text.strip()):
         return {"memories": []}
@@ -128,6 +129,7 @@ async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Co
 @operation(read_only=True, cost=Cost.STORE)
 async def dashboard_namespaces(call: Call, prefix: Prefix = "") -> Namespaces:
     """List up to 1,000 namespaces with their counts, holders, regions and retention."""
+    call.scope = CallScope(prefix, hides_own_records=True)
     node, names, tree = call.node, org_names(call.node), await taxonomy(call, prefix)
 
     def view(counted: NamespaceCount) -> NamespaceView:

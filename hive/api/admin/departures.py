@@ -10,7 +10,7 @@ import trio
 
 from hive.api.admin import revocations
 from hive.api.admin.forget_handover import unconfirmed_forgets
-from hive.api.admin.orgs import open_request
+from hive.api.admin.orgs import check_request, open_request
 from hive.api.admin.trust import Wait
 from hive.api.calls.arguments import ITEM_COUNT_MAX, DryRun, Encoded, Id, Prefix
 from hive.api.calls.call import Call
@@ -19,7 +19,7 @@ from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.erasure.forgetting import Reason
 from hive.api.erasure.leftovers import Leftovers
-from hive.api.governance import enable_solo, read_index, require_protocol
+from hive.api.governance import enable_solo, read_index, require_protocol, solo_charter
 from hive.api.memories.versions import version_ids
 from hive.api.policy.actions import policy_action, policy_approve
 from hive.errors import ConfigError, NotPermitted, StateError
@@ -81,16 +81,18 @@ async def org_expel(
     drafted = await revocations.propose_after_asking(
         node, name, revocations.ORG, reason, revocations.HOLDERS, keep_nothing=False, wait_s=wait_s
     )
+    proposal = drafted["proposal"].encode()
+    terms = unarmour(PROPOSAL, without_pages(proposal), SEALED_ARMOUR_BYTES_MAX)
+    request = replace(ledger.draft(EXPEL, name), card=terms)
     if dry_run:
+        await check_request(node, request)
         warnings = [*drafted["warnings"], *warnings]
         return {"name": name, "effects": _effects(node, org, reason), "warnings": warnings}
-    proposal = drafted["proposal"].encode()
     if pages := await trio.to_thread.run_sync(read_pages, proposal):
         # The request carries only the root. This node supplies the pages once it is signed.
         await trio.to_thread.run_sync(node.store.apply, [put_page(page) for page in pages])
         warnings.append("keep this node running until the vote ends: only it has the seal's pages")
-    terms = unarmour(PROPOSAL, without_pages(proposal), SEALED_ARMOUR_BYTES_MAX)
-    done = await open_request(node, replace(ledger.draft(EXPEL, name), card=terms))
+    done = await open_request(node, request)
     return done | {"warnings": [*drafted["warnings"], *warnings]}
 
 
@@ -278,7 +280,7 @@ async def org_forget(
     }
     if targets and not node.governance.is_enabled:
         call.warnings.append(_NEW_LOG)
-    if dry_run or not targets:
+    if not targets:
         return done
     if node.governance.is_enabled:
         await read_index(node)
@@ -286,6 +288,9 @@ async def org_forget(
         raise StateError(
             "earlier releases would ignore this forget", hint="run `hive upgrade` first"
         )
+    if dry_run:
+        await solo_charter(node)
+        return done
     await enable_solo(node)
     await require_protocol(node, NEW_FORMATS)
     own = Party(node.own.org, node.identity.org_requests.ledger.org_name)

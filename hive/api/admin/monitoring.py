@@ -49,6 +49,7 @@ async def peers(call: Call) -> View:
     return {
         "peers": reports.peers(call.node),
         "absent": fleet.absent(call.node),
+        "unchecked": fleet.unchecked(call.node),
         "may_have_other_nodes": may_have_other_nodes(call.node),
     }
 

@@ -286,17 +286,15 @@ async def org_holders(call: Call, holders: Sequence[str], threshold: int) -> Vie
     )
 
 
-async def open_request(node: Node, request: Request) -> View:
-    """Opens a request, or continues a pending one with the same terms."""
+async def check_request(node: Node, request: Request) -> tuple[Located | None, list[Located]]:
+    """Raises unless it may be opened. Returns a pending request with its terms, and all pending."""
     ledger = node.identity.org_requests.ledger
-    located = Located(request, ledger.org_name)
-    _tally(node, located)
+    _tally(node, Located(request, ledger.org_name))
     fingerprint = fingerprint_of(request, ledger.founded)
     pending, _ = await _pending(node, "")
     for other in pending:
         if _view(node, other).get("fingerprint") == fingerprint:
-            located = other
-            break
+            return other, pending
         if request.kind == other.request.kind == EXPEL and request.name == other.request.name:
             if not (shown := _view(node, other).get("fingerprint")):
                 continue  # an invalid request must not block this one
@@ -308,7 +306,16 @@ async def open_request(node: Node, request: Request) -> View:
         if request.kind == other.request.kind == ROOT and not other.address:
             hint = "finish it, or withdraw it with `hive org reject root`"
             raise StateError("another change of the root is pending", hint=hint)
-    else:
+    return None, pending
+
+
+async def open_request(node: Node, request: Request) -> View:
+    """Opens a request, or continues a pending one with the same terms."""
+    ledger = node.identity.org_requests.ledger
+    located, pending = await check_request(node, request)
+    fingerprint = fingerprint_of(request, ledger.founded)
+    if located is None:
+        located = Located(request, ledger.org_name)
         await ledger.open(request)
     # Another node's request only warns: otherwise any member could block every change of the root.
     rivals = [

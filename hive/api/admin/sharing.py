@@ -270,6 +270,7 @@ async def project_bind(
         switch = old.switch.following(entry.switch, call.now_ms)
         entry = continued(rebound._replace(switch=switch), entry, personal)
     if dry_run:
+        await _require_writable_by_agents(call, namespace)
         layout = node.relocator.layout_of(entry)
         moves = moves_from(node, namespace)
         return ProjectStatus(
@@ -505,16 +506,20 @@ async def _require_bindable(call: Call, project: Project, namespace: str) -> Non
         )
 
 
-async def _grant_to_agents(call: Call, personal: str, namespace: str) -> None:
-    node = call.node
-    wanted = REMEMBER | RECALL
-    await node.renewer.renew_what_is_due()  # the issuer gains the namespace first
-    if not can_grant(node, namespace):
-        if call.allows(wanted, namespace):
-            return
+async def _require_writable_by_agents(call: Call, namespace: str) -> None:
+    """Raises unless this node's agents have their rights there, or can be given them."""
+    await call.node.renewer.renew_what_is_due()  # the issuer gains the namespace first
+    if not (can_grant(call.node, namespace) or call.allows(REMEMBER | RECALL, namespace)):
         hint = "run this on your first machine; a machine that it invites afterwards has the right"
         raise NotPermitted(f"this node cannot let its agents write in {namespace}", hint=hint)
-    if _has_node_with_fixed_rights(node) and not call.allows(wanted, namespace):
+
+
+async def _grant_to_agents(call: Call, personal: str, namespace: str) -> None:
+    node = call.node
+    await _require_writable_by_agents(call, namespace)
+    if not can_grant(node, namespace):
+        return
+    if _has_node_with_fixed_rights(node) and not call.allows(REMEMBER | RECALL, namespace):
         call.warnings.append(f"Your other machines need a new invite to use {namespace}.")
     await extend_agents(call, personal, namespace)
 

@@ -256,7 +256,12 @@ async def issuer_schedule(call: Call, records: Sequence[str]) -> View:
 
 @operation(cost=Cost.ANSWER)
 async def issuer_standby(
-    call: Call, key: str = "", custody: Custody = "", label: str = "", invite: str = ""
+    call: Call,
+    key: str = "",
+    custody: Custody = "",
+    label: str = "",
+    invite: str = "",
+    dry_run: Annotated[bool, "Only check the key or the invite."] = False,
 ) -> View:
     """Give this node its issuer's current key, to make it a standby or after a rotation.
 
@@ -266,8 +271,9 @@ async def issuer_standby(
     if bool(key) == bool(invite):
         raise ConfigError("a standby needs one source of its key", hint="give `key` or `invite`")
     if invite:
-        changed = await promote(call.node, invite)
-        return {"node": call.node.own.name, "issues": True, "changed_settings": changed}
+        changed = await promote(call.node, invite, is_dry_run=dry_run)
+        issues = not dry_run or call.node.identity.issuer_service.is_open
+        return {"node": call.node.own.name, "issues": issues, "changed_settings": changed}
     node, octets = call.node, _decoded(key, "the key")
     material: Material = octets
     if is_device(custody):
@@ -277,6 +283,8 @@ async def issuer_standby(
         public = call.node.identity.renewal.check_issuer_key(material)
         if isinstance(material, DeviceKey):
             await signing.in_thread(DeviceSigner(material, node.home.keys).check)
+        if dry_run:
+            return {"node": node.own.name, "issues": node.identity.issuer_service.is_open}
         node.identity.renewal.follow_rotations()
         unused = clocks.entropy(SEED_BYTES)  # the issuer's real successor is not needed here
         if ISSUER not in node.keyring.names():

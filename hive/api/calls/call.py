@@ -25,6 +25,7 @@ from hive.api.calls.queueing import (
     OutboxUse,
     has_pooled_outbox,
     only_awaits_connection,
+    outage_refusal,
     write_or_queue,
 )
 from hive.api.calls.results import Written
@@ -48,7 +49,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.deltas.tasks import task_markers
 from hive.memory.durability import LOCAL, require_class
 from hive.memory.namespaces import prefixes_of
-from hive.memory.projects import ANNOUNCEMENTS, Project
+from hive.memory.projects import Project, has_own_records
 from hive.node import clocks
 from hive.node.approvals.pending_writes import request_approval
 from hive.node.credentials.task_scope import TaskScope
@@ -136,9 +137,17 @@ class CallScope:
     without_kind: str = ""
     """A kind of memory that its filters leave out."""
     naming: Naming = IMPLICIT
+    hides_own_records: bool = False
+    """Leaves out hive's own records about projects, unless `name` is their namespace."""
+
+    @property
+    def has_hidden_namespaces(self) -> bool:
+        return bool(self.base or self.project or self.excluded or self.hides_own_records)
 
     def hides(self, namespace: str) -> bool:
-        """Whether the namespace belongs to another scope or project."""
+        """Whether the namespace belongs to another scope or project, or to hive itself."""
+        if self.hides_own_records and has_own_records(namespace) and namespace != self.name:
+            return True
         if self.project and self.project.hides(namespace):
             return True
         if self.excluded and covers_namespace(self.excluded, namespace):
@@ -236,6 +245,13 @@ def _for_task(task: TaskScope, namespace: str, drafts: Sequence[Draft]) -> list[
             raise task.refusal(f"write a {kind.name.lower()} entry in {namespace}")
     markers = task_markers(task.name)
     return [replace(each, parents=(*each.parents, *markers)) for each in drafts]
+
+
+def _by_namespace(placed: Iterable[tuple[str, Draft]]) -> dict[str, list[Draft]]:
+    grouped: dict[str, list[Draft]] = {}
+    for namespace, draft in placed:
+        grouped.setdefault(namespace, []).append(draft)
+    return grouped
 
 
 def _require_only_forgets(namespace: str, drafts: Sequence[Draft]) -> None:
@@ -458,7 +474,7 @@ class Call:
         accepts: Callable[[str], bool] | None = None,
     ) -> tuple[str, ...]:
         scope = self.scope
-        if not (scope.base or scope.project or scope.excluded or accepts):
+        if not (scope.has_hidden_namespaces or accepts):
             return listed(prefix, count_max, ())
         found: set[str] = set()
         for tree, skipped in scope.branches(prefix):
@@ -689,7 +705,7 @@ class Call:
 
         A call with several effects checks all its writes first. Returns the drafts to sign.
         """
-        if namespace.endswith(f"/{ANNOUNCEMENTS}") and not self.caller.is_operator:
+        if has_own_records(namespace) and not self.caller.is_operator:
             _require_only_forgets(namespace, drafts)
         try:
             if self.caller.task and not is_signed:
@@ -718,11 +734,25 @@ class Call:
 
     async def check_all(self, placed: Iterable[tuple[str, Draft]], **options: bool) -> None:
         """`check` for drafts in several namespaces."""
-        by_namespace: dict[str, list[Draft]] = {}
-        for namespace, draft in placed:
-            by_namespace.setdefault(namespace, []).append(draft)
-        for namespace, drafts in by_namespace.items():
+        for namespace, drafts in _by_namespace(placed).items():
             await self.check(namespace, drafts, **options)
+            await trio.lowlevel.checkpoint()
+
+    async def check_dry_run(self, placed: Iterable[tuple[str, Draft]], **options: bool) -> None:
+        """Ends a dry run of these writes: raises what `write` would, and changes nothing.
+
+        It only warns of an approval, which the real call requests, and of an outage, which may
+        have ended by then.
+        """
+        for namespace, drafts in _by_namespace(placed).items():
+            await self.check(namespace, drafts, **options)
+            if not self._allowed:
+                self.warnings.append(f"the policy of {namespace} would hold this for approval")
+            if self.node.is_copy or not self.may_queue:
+                await require_storable(self, namespace, drafts)
+            if not self.may_queue and (refusal := outage_refusal(self, namespace)):
+                error = refused(Declined(with_nodes(self.node, refusal, namespace)))
+                self.warnings.append(f"this node cannot write in {namespace} now: {error}")
             await trio.lowlevel.checkpoint()
 
     async def _write(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:

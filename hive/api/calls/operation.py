@@ -25,6 +25,9 @@ H = TypeVar("H", bound=Handler)
 _AGENT: Final = compile_type(
     Annotated[str | None, "The agent to act as. Only the operator may name another than itself."]
 )
+_ABOUT_OTHER_NODES: Final = frozenset(
+    {"doctor", "governance_status", "peer_tree", "peers", "policy_pending", "subject_requests"}
+)
 _REPORTS: Final = frozenset(
     {
         *("aggregate", "claim_list", "policy_action"),
@@ -91,6 +94,11 @@ class Operation:
         return self.is_read or self.name in _REPORTS
 
     @cached_property
+    def reports_on_other_nodes(self) -> bool:
+        """Whether its answer comes from other nodes, and so warns on a node without a network."""
+        return self.name in _ABOUT_OTHER_NODES
+
+    @cached_property
     def is_write(self) -> bool:
         """Whether its purpose is to store deltas of the acting agent."""
         return self.stores_deltas and not self.read_only and bool(self.needs & ~RECALL)
@@ -147,7 +155,8 @@ class Operation:
     def result(self) -> JsonType:
         """The type of the result. It includes the warnings that the read gate can add."""
         hint = get_type_hints(self.handler, include_extras=True)["return"]
-        may_warn = self.returns_data or any(each.name == "dry_run" for each in self.parameters)
+        has_dry_run = any(each.name == "dry_run" for each in self.parameters)
+        may_warn = self.returns_data or self.reports_on_other_nodes or has_dry_run
         if may_warn and is_typeddict(hint) and "warnings" not in hint.__annotations__:
             hint = new_class(hint.__name__, (hint, Warned))
         return compile_type(hint)

@@ -114,10 +114,14 @@ async def write_or_queue(
 
 def is_offline(call: Writer, namespace: str) -> bool:
     """Whether a write would have to wait, so that the node may have missed other nodes' changes."""
-    node, author = call.node, call.chain.identity
-    refusal = node.writes.refusal(author, namespace)
-    is_refused = refusal is not None and refusal.reason.code in OFFLINE_REFUSALS
-    return is_refused or _has_queued(node, author, namespace)
+    is_refused = outage_refusal(call, namespace) is not None
+    return is_refused or _has_queued(call.node, call.chain.identity, namespace)
+
+
+def outage_refusal(call: Writer, namespace: str) -> Refusal | None:
+    """The refusal that a write would get now because the node is out of contact."""
+    refusal = call.node.writes.refusal(call.chain.identity, namespace)
+    return refusal if refusal and refusal.reason.code in OFFLINE_REFUSALS else None
 
 
 def _must_follow(node: Node, author: Inception, namespace: str, drafts: Sequence[Draft]) -> bool:

@@ -38,6 +38,7 @@ from hive.node.presentation import views
 from hive.node.presentation.views import View
 from hive.protocol.persistence.cut_off import drop_notes
 from hive.protocol.ports import CutOff, DropCutOff, Position, Write
+from hive.trust.capability import REMEMBER
 from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, RecordId
 
@@ -121,9 +122,15 @@ async def cut_off_restore(
         if not (agent or dry_run):
             await _extend_default_agent(call, selected)
         try:
-            await run.check(() if dry_run else selected)
-            for kept in () if dry_run else selected:
-                await run.restore(kept)
+            drafts = await run.drafts(selected)
+            if dry_run:
+                gained = set() if agent else _extensible_namespaces(call, selected)
+                checked = (placed for placed in drafts if placed[0] not in gained)
+                await call.check_dry_run(checked, is_restore=True)
+            else:
+                await call.check_all(drafts, is_restore=True)
+                for kept in selected:
+                    await run.restore(kept)
             await run.flush()
             if run.copied:
                 await _drop_everywhere(call, run.copied, dry_run=False)
@@ -151,11 +158,21 @@ async def cut_off_restore(
     }
 
 
+def _grantable_namespaces(call: Call, selected: Sequence[CutOff]) -> set[str]:
+    names = {kept.delta.header.namespace for kept in selected if is_adoptable(call, kept.delta)}
+    return set(filter(partial(can_grant, call.node), names))
+
+
+def _extensible_namespaces(call: Call, selected: Sequence[CutOff]) -> set[str]:
+    """Those that a dry run cannot check, because only the real call gives its agent the right."""
+    names = _grantable_namespaces(call, selected)
+    return {name for name in names if not call.allows(REMEMBER, name)}
+
+
 async def _extend_default_agent(call: Call, selected: Sequence[CutOff]) -> None:
     """A team's server holds projects in which its agent has never needed a right."""
     settings = call.node.settings
-    names = {kept.delta.header.namespace for kept in selected if is_adoptable(call, kept.delta)}
-    for namespace in sorted(filter(partial(can_grant, call.node), names)):
+    for namespace in sorted(_grantable_namespaces(call, selected)):
         if settings.agent and await extend_agents(
             call, settings.namespace, namespace, settings.agent
         ):
@@ -199,12 +216,14 @@ async def _drop_everywhere(call: Call, selected: Sequence[CutOff], dry_run: bool
     except (NotPermitted, Refused) as error:
         error.hint += " Choose another agent with --agent, or run this with --local on each holder."
         raise
-    if dry_run:
-        return
     targets = [
         as_held(replace(k, delta=replace(k.delta, id=drop_target(k.delta.id)))) for k in selected
     ]
-    await call.check_all(drafts := forgetting(targets, "dropped after a cut"))
+    drafts = forgetting(targets, "dropped after a cut")
+    if dry_run:
+        await call.check_dry_run(drafts)
+        return
+    await call.check_all(drafts)
     for namespace, draft in drafts:
         await call.write(namespace, (draft,))
     await call.node.storage.eraser.sweep_cut_off()

@@ -130,8 +130,8 @@ class Restoration:
         self.copied: list[CutOff] = []
         """Those of `reissues` that went to a private namespace."""
 
-    async def check(self, selected: Iterable[CutOff]) -> None:
-        """Raises before anything is written if any of the deltas would be refused."""
+    async def drafts(self, selected: Iterable[CutOff]) -> list[tuple[str, Draft]]:
+        """The reissues and their namespaces, which the caller checks before the first write."""
 
         def placed(delta: Delta) -> tuple[str, Draft] | None:
             is_due = views.body_of(delta) and not restored_as(self._call, delta)
@@ -140,7 +140,7 @@ class Restoration:
             return delta.header.namespace, reissue_draft(delta)
 
         drafts = await paced_map(placed, (kept.delta for kept in selected))
-        await self._call.check_all(filter(None, drafts), is_restore=True)
+        return list(filter(None, drafts))
 
     async def restore(self, kept: CutOff) -> None:
         """Queues one delta; call it in order of time, and `flush` at the end."""

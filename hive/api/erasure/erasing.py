@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from hive.api.calls.admission import decide, require_storable
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import forgetting, require_forgettable
 from hive.api.calls.pacing import paced_map
@@ -17,6 +18,7 @@ from hive.api.erasure.receipts import org_names
 from hive.api.erasure.requests import Request, send_request, stored_requests
 from hive.api.erasure.selection import Match, Selection
 from hive.errors import HiveError, Refused
+from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.erasure.subject_requests import reference_to
 from hive.policy.decisions import APPROVAL
@@ -65,16 +67,26 @@ class Erasure:
                 outcome = "forgotten"
         self.outcomes |= {each.id: outcome for each in group}
 
-    def predict_approvals(self) -> None:
-        """For a dry run: marks the entries whose forget a policy would hold for approval."""
-        call, due = self._call, [x for x in self.having("forgotten") if not x.is_queued]
-        decide, region = call.node.access.decide_write, call.node.own.region
-        held = {
-            name
-            for name in {each.namespace for each in due}
-            if decide(call.chain, Kind.FORGET, name, region, call.now_ms).effect == APPROVAL
+    async def predict(self, reason: str) -> None:
+        """For a dry run: marks the entries whose forget would be refused or held for approval."""
+        for namespace, draft in self._forgets(reason):
+            outcome = "failed"
+            with self._recording(f"cannot forget in {namespace}"):
+                await self._call.check(namespace, (draft,))
+                await require_storable(self._call, namespace, (draft,))
+                is_held = decide(self._call, Kind.FORGET, namespace).effect == APPROVAL
+                outcome = "awaiting_approval" if is_held else "forgotten"
+            self.outcomes |= dict.fromkeys(getattr(draft.body, "targets", ()), outcome)
+
+    def _forgets(self, reason: str) -> list[tuple[str, Draft]]:
+        targets = {
+            each.id: as_target(self._call, each.id, each.action.proposal)
+            if each.action
+            else each.held
+            for each in self.having("forgotten")
+            if not each.is_queued
         }
-        self.outcomes |= {each.id: "awaiting_approval" for each in due if each.namespace in held}
+        return forgetting(list(targets.values()), reason)
 
     def having(self, *outcomes: str) -> list[Match]:
         return [each for each in self._selection.matches if self.outcomes[each.id] in outcomes]
@@ -84,14 +96,7 @@ class Erasure:
         await record_passages(self._call, erased)
         queued = [each.id for each in self._selection.matches if each.is_queued]
         await self._call.node.outbox.discard(queued, is_certified=True)
-        targets = {
-            each.id: as_target(self._call, each.id, each.action.proposal)
-            if each.action
-            else each.held
-            for each in self.having("forgotten")
-            if not each.is_queued
-        }
-        for namespace, draft in forgetting(list(targets.values()), reason):
+        for namespace, draft in self._forgets(reason):
             outcome = "failed"
             with self._recording(f"cannot forget in {namespace}"):
                 try:

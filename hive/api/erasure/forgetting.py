@@ -2,7 +2,7 @@
 
 Each takes every version of a memory, all parts of a split item, and the pending writes that would
 bring it back. Each reports the related entries that it leaves. `_erase` checks all its forgets
-before the first effect.
+before the first effect, which is where a dry run stops.
 """
 
 from __future__ import annotations
@@ -202,7 +202,7 @@ async def _forget_key(
         if not (ordered or targets) and is_offline(call, namespace):
             call.warnings.append(STALE_WARNING)
         is_newer_value = call.earlier.ids and current is not None
-        if ordered and not (dry_run or is_newer_value):
+        if ordered and not is_newer_value:
             _plan_removal(call, ordered, namespace, key, plan)
         done = await _erase(call, plan, reason, dry_run)
     return {**done, "memory": memory} if memory else done
@@ -427,6 +427,7 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     if writes:
         done["pending_writes"] = [each.delta.id.hex() for each in writes]
     if dry_run:
+        await call.check_dry_run(drafts)
         return done
     await call.check_all(drafts)
     await record_passages(call, not_withdrawn)

@@ -228,7 +228,7 @@ async def subject_erase(
     names = await erase_names(call.node, wanted, prefix, dry_run=dry_run)
     call.warnings += names.warnings
     if dry_run:
-        erasure.predict_approvals()
+        await erasure.predict(reason)
     else:
         await erasure.remove_bytes(is_due=names.needs_pass)
         await call.node.standbys.flush()

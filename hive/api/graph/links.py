@@ -113,7 +113,8 @@ async def link_many(
     if dry_run:
         known = await written() if once else {}
         new = [fact for fact in (dict.fromkeys(facts) if once else facts) if fact not in known]
-        drafts = await call.check(where, _drafts(dict(enumerate(new))))
+        drafts = _drafts(dict(enumerate(new)))
+        await call.check_dry_run((where, draft) for draft in drafts)
         size = sum(await paced_map(lambda each: len(each.body.to_body()), drafts))
         skipped = len(facts) - len(new)
         return {"ids": [], "written": len(new), "skipped": skipped, "body_bytes": size}

@@ -100,6 +100,7 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
         ids is not None,
         project,
         naming=Naming(arguments[place], named_at_ms) if is_named else IMPLICIT,
+        hides_own_records=place == "prefix" or operation.name == "log",
     )
     # Not for `forget_matching`, which must still refuse a call without any filter.
     if place == "prefix" and call.caller.task and operation.read_only:

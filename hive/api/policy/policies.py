@@ -7,7 +7,7 @@ from typing import Annotated, Any, TypedDict
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
-from hive.api.governance import enable_solo, propose, require_protocol
+from hive.api.governance import enable_solo, propose, require_protocol, solo_charter
 from hive.api.policy import actions
 from hive.api.policy.actions import WAIT_S, ActionView, Wait, concerns, refresh
 from hive.api.policy.changes import Changes, changes
@@ -154,11 +154,8 @@ async def policy_propose(
     """Propose a policy. An agent may do so only where a current policy names it as an approver."""
     await refresh(call)
     action = _checked(call, source)
-    if (approve or call.acts_as_agent) and not action.may_vote(
-        approver_of(actions.signing_chain(call))
-    ):
-        hint = "ask the node's operator to propose it"
-        raise NotPermitted("this agent is not an approver of the namespace", hint=hint)
+    if approve or call.acts_as_agent:
+        _require_approver(call, action)
     policy = document.parse(action.proposal.source)
     changed = changes(call, action.proposal)
     protocol = await protocol_for_policy(call, policy)  # may refuse, and a log cannot be undone
@@ -171,6 +168,20 @@ async def policy_propose(
     found["changes"] = changed
     call.warnings[:] = [each for each in call.warnings if each not in changed["warnings"]]
     return found
+
+
+async def check_proposal(call: Call, source: str) -> None:
+    """Raises what `policy_propose` with `approve` would before its first effect."""
+    action = _checked(call, source)
+    _require_approver(call, action)
+    await protocol_for_policy(call, document.parse(action.proposal.source))
+    await solo_charter(call.node)
+
+
+def _require_approver(call: Call, action: Action) -> None:
+    if not action.may_vote(approver_of(actions.signing_chain(call))):
+        hint = "ask the node's operator to propose it"
+        raise NotPermitted("this agent is not an approver of the namespace", hint=hint)
 
 
 @operation(read_only=True, cost=Cost.ANSWER)

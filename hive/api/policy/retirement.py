@@ -9,7 +9,7 @@ from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.policy.actions import WAIT_S, ActionView, Wait
-from hive.api.policy.policies import policy_diff, policy_propose
+from hive.api.policy.policies import check_proposal, policy_diff, policy_propose
 
 
 class Retiring(TypedDict):
@@ -43,6 +43,8 @@ async def policy_retire(
         "warnings": changes["warnings"],
         "starts_log": changes["starts_log"],
     }
-    if not dry_run:
+    if dry_run:
+        await check_proposal(call, source)
+    else:
         found["action"] = await policy_propose(call, source, approve=True, wait_s=wait_s)
     return found

@@ -31,13 +31,31 @@ def transcript_in(user, folder):
         ("/w/blog/vendor/lib", "-w-blog", "/w/blog"),
         ("/w/é🙂/lib", "-w----", "/w/é🙂"),
         (f"/{'x' * 300}/lib", f"-{'x' * 199}-1a2b", f"/{'x' * 300}/lib"),
-        ("/w/blog", "renamed", "/w/blog"),
+        ("/w/blog", "renamed", "/w/shop"),
         ("", "renamed", "/w/shop"),
     ],
 )
 def test_the_transcripts_folder_names_the_project(cwd, name, expected, monkeypatch):
     monkeypatch.setenv("CLAUDE_PROJECT_DIR", "/w/shop")
     assert conversation_folder(cwd, f"/c/projects/{name}/a.jsonl") == expected
+
+
+def test_a_renamed_transcript_folder_follows_only_the_cd_command(tmp_path, monkeypatch):
+    monkeypatch.setenv("CLAUDE_PROJECT_DIR", "/w/shop")
+    transcript = tmp_path / "a.jsonl"
+    transcript.write_text('{"cwd": "/w/shop"}\n{"cwd": "/w/payroll"}\n')
+    assert conversation_folder("/w/payroll", str(transcript)) == "/w/shop"
+    transcript.write_text('{"relocatedCwd": "/w/wiki"}\n{"relocatedCwd": "/w/blog"}\n')
+    assert conversation_folder("/w/payroll", str(transcript)) == "/w/blog"
+
+
+def test_another_agents_message_gets_no_memories(project):
+    project.remember(TEXT)
+    for tag in ("agent-message", "cross-session-message"):
+        message = f'<{tag} from="tester">\n{TEXT}\n</{tag}>'
+        assert project.hook(message) == []
+        assert project.hook(f"Another Claude session sent a message:\n{message}") == []
+    assert project.hook(f"why does <agent-message> say: {TEXT}") == [TEXT]
 
 
 def test_a_fork_and_a_task_notification_get_no_memories(project):

@@ -152,3 +152,24 @@ def test_the_undo_keeps_what_was_added_after_hives_tables(user):
     install(user, "codex", approves=True, captures=True)
     install(user, "codex", undo=True)
     assert read(user) == {".codex/config.toml": f"{before}{later}# last\n"}
+
+
+@pytest.mark.parametrize(
+    ("host", "variable"), [("claude-code", "CLAUDE_CONFIG_DIR"), ("codex", "CODEX_HOME")]
+)
+def test_a_folder_that_the_host_would_not_expand_is_refused(user, monkeypatch, host, variable):
+    monkeypatch.setenv(variable, "~/cc")
+    done = Laptop(user / ".hive").type("mcp", "install", host)
+    assert done.exit_code != 0
+    assert f'{variable}="$HOME/cc"' in done.stderr
+    assert list(user.iterdir()) == []
+
+
+def test_a_dry_run_prints_the_changes_to_a_read_only_file_and_fails_like_the_install(user):
+    write(user, FILES["codex"])
+    (user / ".codex/config.toml").chmod(0o444)
+    preview = Laptop(user / ".hive").type("mcp", "install", "codex", "--dry-run")
+    real = Laptop(user / ".hive").type("mcp", "install", "codex")
+    assert preview.exit_code == real.exit_code != 0
+    assert "is read-only" in preview.stderr
+    assert "+[mcp_servers.hive]" in preview.stdout

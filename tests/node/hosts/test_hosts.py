@@ -152,3 +152,36 @@ def test_an_erasure_removes_unused_projects_and_reports_the_others(in_world, clo
         assert (await world.call("acme-1", "project", **off))["is_off"]
 
     in_world(scenario, names=("acme-1",))
+
+
+def test_the_records_about_projects_are_memories_only_for_a_caller_who_names_them(in_world, clone):
+    api = clone("a/api", "bell/api")
+    records = "acme/hive.projects"
+
+    @in_world
+    async def scenario(world):
+        async def result(operation, **arguments):
+            return await world.call("acme-1", operation, **arguments)
+
+        await result("remember", text="make ship", namespace="acme")
+        await result("project_invite", name="bell", **api)
+        await world.settle()
+        named = (await result("list", prefix=records))["memories"]
+        assert named
+        for prefix in ("", "acme"):
+            for operation, arguments in (
+                ("list", {"prefix": prefix}),
+                ("taxonomy", {"prefix": prefix}),
+                ("context", {"prefix": prefix}),
+                ("search", {"prefix": prefix, "text": "api"}),
+                ("changes", {"prefix": prefix, "from_start": True}),
+                ("log", {"namespace": prefix}),
+                ("dashboard_namespaces", {"prefix": prefix}),
+            ):
+                assert records not in str(await result(operation, **arguments)), operation
+        assert records not in (await result("bundle", namespace="acme"))["below"]
+        forgotten = await result("forget_matching", prefix="acme")
+        assert [target["text"] for target in forgotten["targets"]] == ["make ship"]
+        assert records not in str(forgotten)
+        assert (await result("list", prefix=records))["memories"] == named
+        assert (await result("get", id=named[0]["id"]))["namespace"] == records

@@ -40,21 +40,45 @@ def absent(node: Node) -> list[View]:
     """The members that this node should be in contact with, and is not. Empty while offline."""
     if not _is_watching(node):
         return []
-    now_ms, labels = clocks.read().wall_us // 1_000, NodeLabels(node.trust)
-    org_names = {each.record.inception: each.record.name for each in orgs_of(node.trust)}
+    now_ms = clocks.read().wall_us // 1_000
     voters = node.governance.status().configuration.electorate
+    entries = [
+        entry
+        for entry in node.roster.reachable_entries()
+        if _is_absent(node, entry, now_ms, is_voter=entry.peer in voters)
+    ]
+    return _member_views(node, entries, "absent")
+
+
+def unchecked(node: Node) -> list[View]:
+    """The other members, if this node has no network and so cannot know their state."""
+    if node.address is not None or is_removed(node):
+        return []
+    entries = [
+        entry
+        for entry in node.roster.reachable_entries()
+        if not entry.is_removed and entry.member.node != node.own.inception
+    ]
+    return _member_views(node, entries, "unknown", expired_state="unknown")
+
+
+def _member_views(
+    node: Node, entries: list[RosterEntry], state: str, *, expired_state: str = "expired"
+) -> list[View]:
+    now_ms = clocks.read().wall_us // 1_000
+    labels = NodeLabels(node.trust)
+    org_names = {each.record.inception: each.record.name for each in orgs_of(node.trust)}
     return [
         {
-            "peer": each.peer.hex(),
-            "name": each.member.name,
-            "label": labels.label(each.member.org, each.member.name, each.member.node),
-            "inception": each.member.node.hex(),
-            "org_name": org_names.get(each.member.org, ""),
-            "region": each.member.region,
-            "state": "expired" if each.state(now_ms) == "expired" else "absent",
+            "peer": entry.peer.hex(),
+            "name": entry.member.name,
+            "label": labels.label(entry.member.org, entry.member.name, entry.member.node),
+            "inception": entry.member.node.hex(),
+            "org_name": org_names.get(entry.member.org, ""),
+            "region": entry.member.region,
+            "state": expired_state if entry.state(now_ms) == "expired" else state,
         }
-        for each in node.roster.reachable_entries()
-        if _is_absent(node, each, now_ms, is_voter=each.peer in voters)
+        for entry in entries
     ]
 
 

@@ -107,6 +107,8 @@ def test_nothing_is_shared_unasked_and_a_repository_can_be_turned_off(person):
     assert (ann.mcp("shop", "share").stdout, (ann.home / "config.toml").read_text()) == before
 
     invite = ann.mcp("shop", *words, "--yes").stdout.strip()
+    assert "`coordinated = true`" in ann.mcp("shop", "share", "--dry-run").stdout
+    assert "coordinated" not in ann.mcp("shop", "share").stdout
     assert "hive mcp share" in ann.type("join", invite).stderr
     assert "send it to bob" in ann.mcp("shop", "share", invite, fails=True).stderr
     assert "replaces the earlier invite" in ann.mcp("blog", *words, "--dry-run").stderr
