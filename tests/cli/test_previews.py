@@ -39,6 +39,8 @@ def test_a_stopped_node_says_what_it_cannot_know(ann, tmp_path):
     bob = Person(tmp_path / "bob")
     try:
         bob.join("shop", ann.invite("shop", "bob", "--as", "ann"), ann)
+        bob.store("shop", "Prices are in cents")
+        ann.gets("shop", "Prices are in cents")
     finally:
         bob.type("down")
     assert NOT_RUNNING not in ann.ask("peers").get("warnings", ())
@@ -56,7 +58,7 @@ def test_a_stopped_node_says_what_it_cannot_know(ann, tmp_path):
         "subject requests",
         "org requests",
         "recall zebra --reach federation",
-        "recall zebra",
-        "list",
+        "recall zebra -n home/diary",
+        "list -n home/diary",
     ):
         assert "This node is not running" in ann.type(*line.split()).stderr, line

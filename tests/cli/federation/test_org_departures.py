@@ -159,10 +159,11 @@ def test_an_expelled_node_learns_it_after_a_restart_and_the_owners_forget_its_me
     assert not on_disk("corp", "from bell in bell/joint")
 
     world.ask("acme", "governance enable --voter acme/acme-1 --dir acme/keys --dir bell/keys")
+    for flag in ("--dry-run", "--yes"):
+        world.fails("acme", f"org forget corp -n commons {flag}", 1, "hive upgrade")
+    succeeds(world, "acme", "upgrade --yes")
     targets = world.ask("acme", "org forget corp -n commons --dry-run")["targets"]
     world.fails("acme", f"forget {targets[0]} --yes", 3, "hive org forget corp")
-    world.fails("acme", f"org forget corp {targets[0]} --yes", 1, "hive upgrade")
-    succeeds(world, "acme", "upgrade --yes")
     (action,) = world.ask("acme", "org forget corp -n commons --yes")["actions"]
     assert (action["state"], action["departed"]) == ("pending", "corp")
     assert action["needs"] == [{"threshold": 2, "approvers": ["acme", "bell"], "approved": 1}]
