@@ -252,6 +252,7 @@ INVENTORY: Final = (
             "\0schema",
             "\0counters",
             "\0digests",
+            "\0folded-forgets",
             "\0id-buffers*",
             "boot",
             "confirmed-time",

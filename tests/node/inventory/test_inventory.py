@@ -48,6 +48,14 @@ def test_every_meta_name_in_the_source_is_declared():
     assert [name for name in names if not is_declared_meta(name)] == []
 
 
+def test_every_meta_name_of_the_store_itself_is_declared():
+    constant = re.compile(r'^\w+: Final = b"\\0([a-z][^"]*)"', re.MULTILINE)
+    sources = (path.read_text() for path in (ROOT / "hive/store").rglob("*.py"))
+    names = ["\0" + name for source in sources for name in constant.findall(source)]
+    assert "\0schema" in names
+    assert [name for name in names if not is_declared_meta(name)] == []
+
+
 def test_an_undeclared_file_or_meta_value_is_found(tmp_path):
     (tmp_path / "mcp").mkdir()
     (tmp_path / "mcp" / "notes.txt").touch()
