@@ -108,7 +108,7 @@ def _paging(default: int) -> Callable[[F], F]:
 def kg() -> None:
     """Write to and query the temporal knowledge graph.
 
-    Times are ISO 8601, in UTC unless they have an offset. Names are case-sensitive, and
+    Times are in UTC unless they have an offset. Names are case-sensitive, and
     queries suggest other spellings.
     """
 
