@@ -49,6 +49,12 @@ REPEAT_COUNT_MAX = 2
 NOISE_UNITS = 15_000
 TOTAL_FACTOR_MAX = 1.25
 LINEAR_FACTOR_MAX = 1.5 * FACTOR
+DEPARTURES = ("retire", "org_expel")
+DEPARTURE_S = 120
+"""A timer checks every log's anchor when a node departs, and again when its anchors are dropped.
+
+That work belongs to the departure, so it must end before the next call is counted.
+"""
 
 
 class Size(NamedTuple):
@@ -178,6 +184,8 @@ def measure(size, is_excessive=lambda label, request, work: False):
                 if is_excessive(label, request, work):
                     work &= await count(samples, await prepare(label))
             found[label] = request, work
+            if label in DEPARTURES:
+                await world.advance(DEPARTURE_S)
 
     with (
         patch.dict(DECLARED, PLANTED),
