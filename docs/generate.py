@@ -98,7 +98,16 @@ EXPLAINED_ELSEWHERE = {
         "Reads Markdown": "../agents/import.md",
         "Without `--namespace`": "../agents/import.md",
     },
-    "hive forget": {"This cannot be undone": "../compliance/erasure.md"},
+    "hive forget": {
+        "This cannot be undone": "../compliance/erasure.md",
+        "Give IDS": "erasure.md#what-a-forget-takes",
+    },
+    "hive verify": {
+        "A read log": "audit.md#verify-an-export",
+        "FILE may also be the": "durability.md#storage-receipts",
+        "FILE may also be an": "subject-requests.md#the-certificate",
+    },
+    "hive aggregate": {"Counts the": "../compliance/aggregates.md"},
     "hive dispute": {"The dispute is": "../agents/evidence.md#dispute-and-confirm"},
     "hive kg contradictions": {"Links with": "graph.md#contradictions-and-disagreements"},
     "hive kg import": {"The fields are": "graph.md#import"},
@@ -128,6 +137,7 @@ EXPLAINED_ELSEWHERE = {
     "hive outbox": {"With `outbox = true`": "../start/offline.md"},
     "hive cut-off": {"Such entries": "revocation.md"},
     "hive cut-off drop": {"Give IDS": "revocation.md#what-erases-them"},
+    "hive cut-off restore": {"Give IDS": "../operate/cut-off.md#restore-what-was-cut-off"},
     "hive retire": {
         "Run it on": "../operate/recovery.md#replace-a-node",
         "It shows its plan": "recovery.md#retirement",
@@ -136,9 +146,11 @@ EXPLAINED_ELSEWHERE = {
         "Run it in": "postgres.md#restoring",
         "Policies are restored": "../operate/postgres.md#rebuild-a-lost-node",
     },
+    "hive postgres detach": {"A node that has": "postgres.md#erasure-and-residency"},
     "hive postgres sync": {"A running node": "../operate/postgres.md"},
     "hive agent issue": {"A node invited": "custody.md"},
     "hive token create": {"The token grants": "../agents/credentials.md#tokens"},
+    "hive token revoke": {"ID is the": "../agents/credentials.md#tokens"},
     "hive keys backup": {"The key `seeds`": "access.md#many-agents"},
     "hive keys session": {"The agent's own key": "custody.md#keys-in-an-ssh-agent"},
     "hive keys unlock": {"The secret comes": "custody.md#pins-and-tokens"},
@@ -152,6 +164,7 @@ EXPLAINED_ELSEWHERE = {
     "hive org": {"Over the network": "membership.md"},
     "hive org expel": {"Run it on": "../operate/leaving.md#leave-or-expel"},
     "hive org extend": {"Its keys and rights": "../operate/root-holders.md#renew-an-organisation"},
+    "hive org forget": {"The namespace's": "../operate/leaving.md#forget-what-it-shared"},
     "hive org grant": {
         "On a node with": "../operate/root-holders.md#give-an-organisation-more-rights"
     },
@@ -168,6 +181,7 @@ EXPLAINED_ELSEWHERE = {
     "hive policy propose": {"If there is no governance": "../compliance/policies.md"},
     "hive policy retire": {"This proposes": "../compliance/garbage-collection.md"},
     "hive upgrade": {"Install the release": "../operate/upgrading.md#switch-on-the-new-formats"},
+    "hive subject erase": {"Every version": "../compliance/subject-requests.md#erase"},
     "hive subject certificate": {
         "The file does not": "../compliance/subject-requests.md#get-the-certificate"
     },
