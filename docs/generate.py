@@ -93,6 +93,7 @@ EXPLAINED_ELSEWHERE = {
     "hive mcp": {"It creates the home": "../agents/mcp.md#which-node-and-agent"},
     "hive mcp config": {"They use absolute": "../agents/mcp.md"},
     "hive mcp install": {"The host gets": "../agents/hosts.md"},
+    "hive mcp share": {"With a NAME": "../agents/teams.md"},
     "hive wait": {"With --json": "../operate/durability.md"},
     "hive import": {
         "Reads Markdown": "../agents/import.md",
@@ -110,6 +111,7 @@ EXPLAINED_ELSEWHERE = {
     "hive aggregate": {"Counts the": "../compliance/aggregates.md"},
     "hive dispute": {"The dispute is": "../agents/evidence.md#dispute-and-confirm"},
     "hive kg contradictions": {"Links with": "graph.md#contradictions-and-disagreements"},
+    "hive kg query": {"Without ENTITY": "../agents/knowledge-graph.md"},
     "hive kg import": {"The fields are": "graph.md#import"},
     "hive kg invalidate": {"Nothing is erased": "graph.md#times"},
     "hive dashboard": {"The node serves it": "../operate/dashboard.md"},
