@@ -46,13 +46,14 @@ def scene():
             world.remember(node, agent, *(f"{n} {'word ' * 40}" for n in range(count)))
         world.run(0.2)
     acme, bell, corp = (node.peer.core for node in nodes)
-    return SimpleNamespace(core=acme, bell=bell.own.peer, corp=corp.own.peer, frames=frames)
+    return SimpleNamespace(
+        peer=nodes[0].peer, core=acme, bell=bell.own.peer, corp=corp.own.peer, frames=frames
+    )
 
 
 def driver_of(scene, handle=None):
-    peer = SimpleNamespace(
-        core=scene.core, deadline=2**62, handle=handle, attach_inbox=lambda has_pushes_of: None
-    )
+    own = {"deadline": 2**62, "handle": handle, "attach_inbox": lambda has_pushes_of: None}
+    peer = SimpleNamespace(**(vars(scene.peer) | own))
     store, log = scene.core.reader, Log(io.StringIO(), "error")
     return Driver(peer, store, None, Indexer(store, None), metrics=Metrics(), log=log)
 
