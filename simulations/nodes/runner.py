@@ -38,7 +38,7 @@ from .life_cycle.proofs import check_files, check_proofs
 from .life_cycle.reads import Reader, compare_replicas, is_modelled
 from .life_cycle.settling import SWEEP_S, Settler
 from .life_cycle.sources import Sources
-from .reference.model import Write
+from .reference.model import Holdings, Model, Write
 from .reference.policies import Policy
 from .script import (
     DEPLOYMENT_VERBS,
@@ -414,8 +414,11 @@ class Runner:
         """The model follows what a node holds, so this check is what notices a lost write."""
         models = {node: self._session.observer.model(node) for node in self._nodes}
         writes = self._session.observer.writes.values()
-        # A forget that is later lost or held back may already have erased the only body.
+        # A forget that is later lost or held back may already have erased the only body. So may
+        # a later version that expired before it was lost or cut off.
         named = {id for each in writes if each.kind == "forget" for id in each.targets}
+        signed = frozenset(each for each in writes if not each.is_provisional)
+        expired = Model(Holdings(signed), self._world.now_ms).expired
         self._at_risk |= self._churn.destroyed
         for step, write in self._clients.acknowledged:
             model = models[step.node]
@@ -428,7 +431,7 @@ class Runner:
                 write = sent[0]
             if write not in self._at_risk and not self._is_revoked(step):
                 kept = model.find(write.id)
-                lacks_body = kept in model.holdings.bodiless - model.erased
+                lacks_body = kept in model.holdings.bodiless - model.erased - expired
                 is_kept = kept is not None and not (
                     lacks_body and named.isdisjoint((write.id, *write.text_from))
                 )
