@@ -7,7 +7,8 @@ from hive.node.issuer import client
 from hive.node.monitoring import currency, health
 from hive.node.reporting.findings import READS, WRITES
 from hive.policy.table import PolicyTable
-from simulations.nodes.deployments.setup import add_standby
+from simulations.nodes.deployment_shapes import Deployment
+from simulations.nodes.deployments.setup import add_nodes, add_standby
 from simulations.nodes.pools.templates import POOL, await_ready, form_pool, reconfigure
 from tests.node.monitoring.federation.helpers import findings
 from tests.node.storage.helpers import ACME, BELL, until
@@ -166,6 +167,40 @@ def test_a_pool_member_with_a_mistyped_residency_rule_warns(in_world):
         assert (await world.call(POOL[2], "list", prefix="acme/eu"))["memories"]
 
     in_world(scenario, names=POOL, setup=form_pool)
+
+
+async def add_pool_and_writer(world):
+    await add_nodes(world, Deployment("pool", has_writer=True, partners="none"))
+
+
+async def add_node_in_eu_west(world):
+    await add_nodes(world, Deployment("remote", has_writer=False, partners="none"))
+
+
+@pytest.mark.parametrize(("region", "is_mistyped"), [("eu-west", False), ("eu-wset", True)])
+def test_a_wide_read_warns_only_of_a_residency_rule_that_allows_no_node(
+    in_world, region, is_mistyped
+):
+    async def scenario(world):
+        await reconfigure(world, ACME, residency=(f"acme/eu={region}",))
+        await world.settle()
+        await until(world, lambda: "catching_up" not in codes(world, ACME))
+        (warning,) = await warnings(world, ACME, "acme/eu")
+        assert "residency rule" in warning
+        for prefix in ("acme", ""):
+            assert await warnings(world, ACME, prefix) == ([warning] if is_mistyped else [])
+
+    in_world(scenario, names=(ACME,), setup=add_node_in_eu_west, is_governed=False)
+
+
+def test_a_pool_member_warns_of_its_own_rule_although_a_node_is_in_that_region(in_world):
+    async def scenario(world):
+        await reconfigure(world, POOL[2], residency=("acme/eu=us-east",))
+        await await_ready(world)
+        (warning,) = await warnings(world, POOL[2], "acme")
+        assert "residency rule" in warning
+
+    in_world(scenario, names=(ACME,), setup=add_pool_and_writer, is_governed=False)
 
 
 def test_an_agent_without_rights_learns_nothing_of_an_excluded_namespace(in_world):
