@@ -8,6 +8,7 @@ virtual time. A write on the event loop cannot wait, because all nodes share the
 from __future__ import annotations
 
 import errno
+import math
 import os
 import sqlite3
 from collections.abc import Callable, Iterator, Sequence
@@ -41,6 +42,10 @@ class Volume:
     """A pattern for the paths in the home whose writes wait for `resume`. Empty for none."""
     resumed: trio.Event = field(default_factory=trio.Event)
     on_resume: list[Callable[[], None]] = field(default_factory=list)
+    has_failed_commit: bool = False
+    """A commit of an SQLite file has failed since the last repair."""
+    recovered_at_s: float = -math.inf
+    """The time of the last repair that followed such a failure."""
 
     @property
     def is_faulty(self) -> bool:
@@ -78,6 +83,9 @@ class Volume:
 
     def repair(self) -> None:
         """Ends both faults. `size_bytes` stays."""
+        if self.has_failed_commit:
+            self.has_failed_commit = False
+            self.recovered_at_s = trio.current_time()
         self.full_files = ""
         self.resume()
 
@@ -104,6 +112,7 @@ class _Connection(sqlite3.Connection):
             return
         self.volume.wait_while_hung(self.file)
         if self.volume.is_full_for(self.file):
+            self.volume.has_failed_commit = True
             self.rollback()
             error = sqlite3.OperationalError("database or disk is full")
             error.sqlite_errorcode = sqlite3.SQLITE_FULL

@@ -9,12 +9,16 @@ import trio
 
 from hive.node import config
 from hive.node.monitoring import health
+from hive.node.pool.voting import HEARTBEAT_S
+from hive.node.pool.watchdog import TRIAL_BEAT_COUNT
 
 from .. import operators
 from ..world import NotSettled, World
 
 POOL: Final = ("acme-1", "acme-2", "acme-3")
 READY_S_MAX: Final = 90
+NOTICE_S: Final = (TRIAL_BEAT_COUNT + 1) * HEARTBEAT_S
+"""A failed commit takes a node out of service at the watchdog's next trial, even after a repair."""
 
 
 async def form_pool(world: World) -> None:
@@ -48,6 +52,8 @@ async def await_ready(world: World, names: Sequence[str] = POOL) -> None:
     def obstacles(name: str) -> list[str]:
         node = world.node(name)
         found = [f"{name}: {outage['cause']} {outage['detail']}" for outage in health.outages(node)]
+        if trio.current_time() < world.machines[name].home.volume.recovered_at_s + NOTICE_S:
+            found.append(f"{name} may not have noticed a failed commit yet")
         return found if node.pool and node.pool.is_current() else [*found, f"{name} has no lease"]
 
     deadline = trio.current_time() + READY_S_MAX
