@@ -6,6 +6,7 @@ must erase. A write that is made later, after an approval, is checked when it is
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field, replace
@@ -37,6 +38,7 @@ COMMIT_S: Final = 0.002
 """A refusal can come before the commit of what the call had already submitted."""
 CONCURRENT_MS: Final = 5
 """Another node's write of this age may have arrived between an update's check and its commit."""
+_PENDING_ACTION: Final = re.compile(r"pending action ([0-9a-f]+)")
 
 
 @dataclass(slots=True)
@@ -87,6 +89,18 @@ class Clients:
         self.acknowledged: list[tuple[Step, Write]] = []
         self._steps: dict[str, Step] = {}
         self._writers: dict[Write, str] = {}
+        self._unfinished_forgets: list[tuple[list[str], list[Write]]] = []
+        """For each forget that waited or met a fault: its actions' id prefixes, and its targets."""
+
+    def asked_to_erase(self, node: str) -> set[Write]:
+        """The targets of the unfinished forgets, except those that `node` knows to be rejected."""
+        actions = self._session.world.node(node).approvals.actions()
+        rejected = [action.id.hex() for action in actions if action.state == "rejected"]
+        found = set[Write]()
+        for prefixes, targets in self._unfinished_forgets:
+            if not any(id.startswith(tuple(prefixes)) for id in rejected):
+                found.update(targets)
+        return found
 
     async def run(self, step: Step) -> str:
         """Returns the outcome, for the report."""
@@ -110,6 +124,9 @@ class Clients:
             session.ids[step.number] = made.id
         self.acknowledged += [(step, x) for x in own if answer.outcome in ("done", "queued")]
         self._follow_key(step, request, answer, own)
+        if request.erases and answer.outcome in ("pending", "unavailable"):
+            actions = answer.result.get("pending_actions") or _PENDING_ACTION.findall(answer.detail)
+            self._unfinished_forgets.append((actions, request.erases))
         if answer.outcome == "unavailable" and "strike" in step.options:
             return "struck"  # it may have had any part of its effect
         if own != new or not _is_quiet(before, after, own):

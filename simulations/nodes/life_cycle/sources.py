@@ -312,14 +312,20 @@ class Sources:
         self._session.expect("P11", node, "erased subjects that a sync brought back", returned, [])
 
     def _check_rows(self, node: str, source: _Source) -> None:
-        """The rows that nobody else has changed are current exactly as the files have them."""
+        """The rows that nobody else has changed are current exactly as the files have them.
+
+        A row may stay out if a restore lost it during its forget. The node then has the digests of
+        the forget and no readable version, exactly as if the forget had been carried out.
+        """
         writes = self._observer.writes
         author = self._observer.author(node, APP_AGENT)
         named = (id for write in writes.values() if write.author != author for id in write.targets)
         changed = {source.ids.get(writes[id].text) for id in named if id in writes}
         changed |= source.with_subject
-        untouched = {text for text, id in source.ids.items() if id not in changed}
         model = self._observer.model(node)
+        lost = (write for write in self._clients.asked_to_erase(node) if not model.find(write.id))
+        changed |= {source.ids.get(write.text) for write in lost}
+        untouched = {text for text, id in source.ids.items() if id not in changed}
         current = [write.text for write in model.listed() if model.state(write) == "current"]
         current += [link.text for link in model.links()]
         found = sorted(text for text in current if text in untouched)
