@@ -55,6 +55,11 @@ class Deployment:
         return self.partners != "none"
 
     @property
+    def has_voting_pool(self) -> bool:
+        """Only a pool that governs alone makes all of its nodes voters by itself."""
+        return bool(self.pool) and not self.has_partners
+
+    @property
     def issuers(self) -> tuple[str, ...]:
         """acme's first node and its standbys."""
         return tuple(f"acme-{number + 1}" for number in range(_ISSUER_COUNTS[self.shape]))

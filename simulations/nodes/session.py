@@ -91,6 +91,8 @@ class Session:
         """The nodes that found no orderer since the last recovery. Each attempt takes 15 s."""
         self.lost: dict[str, LostNode] = {}
         """By inception, in hex."""
+        self.may_lack_voters = False
+        """A replacement or a reset may have left nodes of a pool without a vote."""
         self.policies, self.keys = Policies(), OrderedKeys(self.observer)
         self.answers = sha256()
         self.on_refusal: list[Callable[[str, Mapping[str, Any], HiveError], None]] = []

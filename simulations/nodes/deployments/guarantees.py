@@ -256,8 +256,7 @@ class Guarantees:
         """Call it while the failure of `victim` is the only fault."""
         deployment = self._deployment
         namespaces = [PRIVATE_APP]
-        # A policy needs its voters. Only a pool that governs alone gets several by itself.
-        has_voters = victim != FOUNDER or (deployment.pool and not deployment.has_partners)
+        has_voters = victim != FOUNDER or deployment.has_voting_pool  # a policy needs its voters
         if self._session.has_residency and has_voters:
             namespaces.append(REGIONAL_APP)
         for namespace in namespaces:

@@ -37,8 +37,7 @@ class Churn:
         self._settler, self._backups, self._set_up = settler, backups, set_up
         self.destroyed: set[Write] = set()
         """Writes whose only copy was on a machine that was replaced."""
-        self._has_new_member = False
-        settler.on_settled.append(self._give_vote_to_new_member)
+        settler.on_settled.append(self._give_votes_to_pool)
 
     async def run(self, step: Step) -> str:
         """Returns the outcome."""
@@ -123,13 +122,13 @@ class Churn:
         await self._enrol(node, name)
         self._session.policies.doubt_all()
         deployment = self._session.deployment
-        self._has_new_member = node in deployment.pool and not deployment.has_partners
+        self._session.may_lack_voters |= node in deployment.pool and deployment.has_voting_pool
 
-    async def _give_vote_to_new_member(self) -> None:
+    async def _give_votes_to_pool(self) -> None:
         """Runs the command that `hive doctor` gives, since only the root's holders add a voter."""
-        if not self._has_new_member:
+        if not self._session.may_lack_voters:
             return
-        self._has_new_member = False
+        self._session.may_lack_voters = False
         call = self._session.call
         for finding in (await call(FOUNDER, "doctor"))["findings"]:
             if finding["code"] == "pool_needs_voter":
@@ -137,7 +136,7 @@ class Churn:
                 drafted = await call(FOUNDER, "governance_draft", action="voters", voters=voters)
                 await call(FOUNDER, "governance_apply", charter=drafted["charter"])
                 has_vote = await until(self._do_all_members_vote, 0.25, ACTION_S_MAX)
-                self._session.expect("C2", FOUNDER, "the new member votes", has_vote, True)
+                self._session.expect("C2", FOUNDER, "all members vote", has_vote, True)
                 await self._settler.settle()
 
     def _do_all_members_vote(self) -> bool:

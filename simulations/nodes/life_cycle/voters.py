@@ -30,3 +30,4 @@ async def recover_quorum(session: Session, node: str) -> None:
         drafted = await session.call(node, "governance_draft", action="reset")
         await session.call(node, "governance_apply", charter=drafted["charter"])
         await session.world.snapshot(node)
+        session.may_lack_voters |= session.deployment.has_voting_pool
