@@ -211,6 +211,24 @@ def test_a_private_read_applies_none_of_a_partners_mass_forget(run, monkeypatch)
     run(scenario)
 
 
+def test_a_read_hides_no_row_that_was_erased_while_it_waited(run):
+    async def scenario(world, acme, bell):
+        ids = await share(world)
+        graph = world.node("acme-1").graph
+        await graph.catch_up()
+        await bell("forget", ids=ids)
+        await world.settle()
+        need = Need(["commons"], budget=WaitBudget())
+        async with trio.open_nursery() as nursery, graph._locked():
+            nursery.start_soon(graph._await_erasures, need)
+            while not graph._lock.statistics().tasks_waiting:
+                await trio.lowlevel.checkpoint()
+            await graph.apply_erasures()
+        assert not await graph.read(lambda index: index.hidden_rows)
+
+    run(scenario)
+
+
 def test_too_many_confirmed_rows_become_a_watermark(monkeypatch):
     monkeypatch.setattr(backlog, "CONFIRMED_COUNT_MAX", 2)
     pending = Backlog()
