@@ -15,6 +15,7 @@ from typing import Final
 
 VERSION: Final = "0.13.0"
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
+_M_ARENA_MAX: Final = -8
 _AT_FDCWD: Final = -100
 _STATX_BTIME: Final = 0x800
 _STATX: Final = struct.Struct("=I76xqI164x")
@@ -57,6 +58,19 @@ def fsync(descriptor: int) -> None:
             if error.errno not in _UNSUPPORTED:  # network file systems offer only fsync
                 raise
     os.fsync(descriptor)
+
+
+def share_one_heap() -> None:
+    """Makes the threads that start from now on allocate from the same heap.
+
+    By default glibc gives each thread its own, and `release_free_heap` cannot shrink those. Each
+    worker thread would then keep the memory of the largest job that it has ever run.
+    """
+    import ctypes
+
+    libc = ctypes.CDLL(None)
+    if hasattr(libc, "gnu_get_libc_version"):
+        libc.mallopt(_M_ARENA_MAX, 1)
 
 
 def release_free_heap() -> None:

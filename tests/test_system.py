@@ -3,7 +3,9 @@ import fcntl
 import os
 import re
 import resource
+import subprocess
 import sys
+from platform import libc_ver
 
 import pytest
 
@@ -59,3 +61,39 @@ def test_memory_is_in_bytes_with_either_unit_and_without_proc(platform, reported
     monkeypatch.setattr(resource, "getrusage", lambda who: resource.struct_rusage([reported] * 16))
     monkeypatch.setattr(system, "open", absent, raising=False)
     assert system.peak_resident_bytes() == system.resident_bytes() == 2_048
+
+
+_BURSTS = """
+import sys, threading
+from hive import system
+
+def private_kib():
+    return int(open("/proc/self/status").read().partition("RssAnon:")[2].split()[0])
+
+def burst():
+    pieces = [b"x" * 50_000 for _ in range(200)]
+    del pieces
+    done.wait()
+
+bytes(16 << 20)  # after it frees a large buffer, glibc keeps up to twice as much in each heap
+if sys.argv[1] == "shared":
+    system.share_one_heap()
+before = private_kib()
+done = threading.Barrier(4)
+threads = [threading.Thread(target=burst) for _ in range(done.parties)]
+for thread in threads:
+    thread.start()
+for thread in threads:
+    thread.join()
+system.release_free_heap()
+print(private_kib() - before)
+"""
+
+
+@pytest.mark.skipif(libc_ver()[0] != "glibc", reason="only glibc has a heap per thread")
+def test_the_memory_that_threads_have_freed_returns_to_the_system():
+    def kept_kib(heaps):
+        return int(subprocess.check_output([sys.executable, "-c", _BURSTS, heaps], env={}))
+
+    assert kept_kib("shared") < 2_000
+    assert kept_kib("separate") > 8_000
