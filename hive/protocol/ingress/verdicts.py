@@ -39,8 +39,11 @@ from hive.wire.ids import DeltaId, FederationId, PeerId, RecordId
 class IngressConfig:
     """Sizes of the ingress caches."""
 
-    seen_count_max: int = 65_536
-    """Verified ids cached to detect duplicates without reading the store. 100 B each. 2^10–2^20."""
+    seen_count_max: int = 16_384
+    """Verified ids cached to detect duplicates without reading the store. 100 B each. 2^10–2^20.
+
+    A duplicate follows its original closely, so older ids would only take memory.
+    """
     proven_count_max: int = 8_192
     """Batch and receipt signatures cached as verified. 2^8–2^16."""
     refused_leaf_count_max: int = 4_096
