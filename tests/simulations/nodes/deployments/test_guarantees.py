@@ -28,7 +28,7 @@ MUTANTS = {
         "writes resume in ten seconds: acme/eu/app, found .*no_lease",
     ),
     "a primary with a full disk keeps its role": (
-        {"hive.node.pool.watchdog.Watchdog._fail": lambda self, reason: None},
+        {"hive.node.pool.watchdog.Watchdog.must_step_aside": lambda self: False},
         1,
         "writes resume in ten seconds: acme/app, found .*store_failed",
     ),
