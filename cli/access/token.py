@@ -41,6 +41,7 @@ def create(session: Session, **options: Any) -> None:
     session.emit(made, made["token"])
     if not session.is_json:
         session.say(f"Created token {made['id']} for {made['agent']}. It will not be shown again.")
+    session.say_expiry(made)
 
 
 @command("list", example="hive token list")
@@ -98,6 +99,7 @@ def task_(session: Session, actions: str, **options: Any) -> None:
     """
     made = session.call("task_token", actions=comma_separated(actions), **options)
     session.emit(made, made["token"])
+    session.say_expiry(made)
 
 
 for _subcommand in (create, list_, revoke, task_):

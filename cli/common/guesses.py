@@ -17,7 +17,7 @@ COMMAND_SYNONYMS: Final = {
     "down": "stop kill shutdown halt quit exit",
     "init": "setup initialize initialise",
     "join": "clone connect",
-    "remember": f"{_CREATE} put write set store save insert commit note memorize memorise",
+    "remember": f"{_CREATE} put write set store insert commit note memorize memorise",
     "recall": "find query ask lookup",
     "search": "grep",
     "update": "edit modify change amend patch replace",
@@ -32,7 +32,7 @@ COMMAND_SYNONYMS: Final = {
     "import": "load ingest upload",
     "export": "dump archive download",
     "claim": "lock acquire",
-    "peers": "nodes node remote remotes network",
+    "peers": "nodes remote remotes network",
     "namespaces": "ns tree count",
     "dashboard": "ui gui web",
     "help": "man usage",
@@ -80,7 +80,7 @@ COMMAND_ADVICE: Final = {
         "whoami id": "Use `hive status` for the node, or `hive capabilities` for the agent.",
         "config conf configure settings env": _CONFIG,
         "logs": "A node started with `hive up --detach` logs to node.log in the home.",
-        "restart reload": "Use `hive down && hive up --detach`.",
+        "restart reload": "Use `hive down`, then `hive up --detach`.",
         "sync push pull fetch replicate": _REPLICATION,
         "login logout auth": "hive has no login. See `hive join` and `hive token create`.",
         "uninstall": _UNINSTALL,
@@ -97,6 +97,8 @@ COMMAND_ADVICE: Final = {
         "tag tags untag label": "Use `hive update ID --tag TAG`, or `hive list --tag TAG`.",
         "branch switch use mkdir": "Each command takes --namespace; see `hive namespaces`.",
         "mv move rename cp copy": "Store it again with `hive remember TEXT --namespace NAME`.",
+        "save": "Use `hive remember TEXT` for one memory, or `hive export --output FILE` for all.",
+        "node container service": "Use `hive up`, `hive down`, `hive status` or `hive peers`.",
         "graph": "Use `hive kg query`.",
     },
     "mcp": {
@@ -205,6 +207,8 @@ OPTION_ADVICE: Final = {
         "--contains --grep --match --query --search --text": _SEARCH,
         "--key -k": _BY_KEY,
         "--follow -f --watch -w": "Use `hive watch`.",
+        "--reverse --sort --order": "It lists the newest first. For the order of arrival, use "
+        "`hive changes --from-start`.",
         "--output -o": f"For JSON, use `--json`. {_OUTPUT}",
     },
     "log": {
@@ -215,7 +219,7 @@ OPTION_ADVICE: Final = {
     "forget": {"--all -A": _FORGET_ALL},
     "show": {"--key -k": _BY_KEY},
     "update": {"--key -k": "Use `hive remember TEXT --key KEY`."},
-    "remember": {"--file -f": "Use `hive import FILE`, or `hive remember - < FILE`."},
+    "remember": {"--file -f": "Use `hive import FILE`, or give `-` as TEXT to read stdin."},
     "status": {"--watch -w --follow -f": "Use `hive dashboard`."},
     "mcp off": {
         "--on --enable": "Use `hive mcp off --undo`.",

@@ -92,7 +92,7 @@ class Time(_Checked):
         if not re.search("[A-Za-z]", value) or value == "now":
             return value
         try:
-            exact = time_from_words(param.name.removesuffix("_ms"), value)
+            exact = time_from_words(param.name, value)
         except ConfigError as error:
             self.fail(f"{value!r} is ambiguous: {error.hint}", param, ctx)
         if exact is None:

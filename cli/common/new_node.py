@@ -99,7 +99,13 @@ def free_port(host: str) -> int:
 
 
 def check_listen(
-    session: Session, listen: str, peers: Sequence[str], *, is_up: bool, proxy: str = ""
+    session: Session,
+    listen: str,
+    peers: Sequence[str],
+    *,
+    is_up: bool,
+    proxy: str = "",
+    is_dry_run: bool = False,
 ) -> None:
     """Refuses --up for a node that could not listen, or could reach none of `peers`.
 
@@ -109,16 +115,15 @@ def check_listen(
     from hive.addresses import is_numeric, parse_address, parse_seed
     from hive.node.config import proxy_before_home
     from hive.node.home import Home
-    from hive.node.network.reachability import bind_failure, isolation
+    from hive.node.network.reachability import isolation
 
     if any(name in os.environ for name in _OVERRIDES):
         return  # the node will not use --listen as it stands
     if (home := Home(session.home)).is_unfinished and home.exists:
         return  # nor with settings that were written first
     host, port = parse_address(listen)
-    if is_up and (failure := bind_failure((host, port))):
-        hint = "pass --listen with a free port and an address of this machine"
-        raise ConfigError(f"cannot listen on {listen}: {failure}", hint=hint)
+    if is_up:
+        require_bindable(session, listen, is_dry_run=is_dry_run)
     hosts = [parse_seed(each)[0] for each in peers]
     if (via := proxy_before_home(proxy)) and any(map(via.is_used_for, hosts)):
         return  # connections to the proxy do not leave from the listen address
@@ -131,6 +136,28 @@ def check_listen(
             raise ConfigError(problem, hint=f"pass --listen {wanted}")
         wanted = "::" if is_ipv6 else "0.0.0.0"
         session.say(f'Note: {problem}. Set listen = "{wanted}" in config.toml before `hive up`.')
+
+
+def require_bindable(session: Session, listen: str, *, is_dry_run: bool = False) -> None:
+    """Raises `ConfigError` unless the home's node could listen there, after a restart if it runs.
+
+    A dry run only warns of a port in use, which may be free by the time of the real run.
+    """
+    from hive.addresses import parse_address
+    from hive.node.home import Home
+    from hive.node.network.reachability import bind_failure
+
+    host, port = parse_address(listen)
+    failure = bind_failure((host, port))
+    if failure and (home := Home(session.home)).exists and session.is_node_running():
+        settings = home.settings()
+        if port in (settings.udp_port, settings.tls_port):  # the restart frees it
+            failure = bind_failure((host, 0))
+    if failure and is_dry_run and not bind_failure((host, 0)):
+        warn(f"the real run needs another --listen, unless {listen} is free by then: {failure}")
+    elif failure:
+        hint = "pass --listen with a free port and an address of this machine"
+        raise ConfigError(f"cannot listen on {listen}: {failure}", hint=hint)
 
 
 def keyring_passphrase(session: Session) -> Passphrase | None:

@@ -17,12 +17,12 @@ import click
 
 from . import guesses
 from .flags import warn
-from .inputs import DeltaIdPrefix, Seconds, WholeSeconds
+from .inputs import DeltaIdPrefix, Duration, Seconds, WholeHours, WholeSeconds
 
 SHARED_OPTIONS: Final = ("--home", "--json", "--passphrase-fd")
 _LIST_OPTIONS: Final = ("--tag", "--kind", "--label", "--region", "--assertion")
 """Repeatable options whose values may contain a comma. An MCP tool would split there."""
-_NUMBERS: Final = (click.IntRange, click.FloatRange)
+_NUMBERS: Final = (click.types.IntParamType, click.types.FloatParamType)
 _FREE_TEXTS: Final = ("text", "query", "term")
 _OPTION: Final = re.compile(r"--?[A-Za-z?][\w-]*")
 _NEGATION: Final = re.compile("^out$|nothing")
@@ -80,7 +80,7 @@ def with_hint(error: click.UsageError, ctx: click.Context, args: list[str]) -> c
     elif isinstance(error, click.MissingParameter):
         hint = _example(ctx)
     elif isinstance(error, click.BadParameter):
-        hint = _value_hint(ctx, error.param, args) if error.param else ""
+        hint = _value_hint(ctx, error.param, message, args) if error.param else ""
     else:
         hint = _extra_argument_hint(ctx, args)
     return click.UsageError(f"{message}\n{hint}".rstrip(), ctx)
@@ -152,6 +152,8 @@ def _option_hint(ctx: click.Context, typed: str, args: list[str]) -> str:
         if typed in _entry(guesses.ARGUMENT_OPTIONS, argument.name or "").split():
             return f"Give {_name(argument)} without {typed}. {_example(ctx)}"
     if meant := _meant_option(typed, options):
+        if meant in _LIST_OPTIONS and options[meant].multiple and "," in _value_of(typed, args):
+            return f"Did you mean `{meant}`? {_repeat(meant, _value_of(typed, args))}"
         return f"Did you mean `{meant}`?"
     takes_text = any(argument.name in _FREE_TEXTS for argument in _arguments(ctx))
     if takes_text and args == [word]:
@@ -160,6 +162,14 @@ def _option_hint(ctx: click.Context, typed: str, args: list[str]) -> str:
         return "The only other form of output is `--json`, which has every field."
     if typed in guesses.OPTION_SYNONYMS["--yes"].split() or typed in ("--yes", "-y"):
         return f"Leave it out. {_example(ctx)}"
+    return ""
+
+
+def _value_of(flag: str, args: list[str]) -> str:
+    """What follows an unknown option, as in `--tags a,b` or `--tags=a,b`."""
+    for arg, following in zip(args, [*args[1:], ""], strict=True):
+        if arg == flag or arg.startswith(f"{flag}="):
+            return arg.partition("=")[2] or following
     return ""
 
 
@@ -178,7 +188,7 @@ def _meant_option(typed: str, options: Mapping[str, click.Option]) -> str:
 # Arguments and values.
 
 
-def _value_hint(ctx: click.Context, param: click.Parameter, args: list[str]) -> str:
+def _value_hint(ctx: click.Context, param: click.Parameter, message: str, args: list[str]) -> str:
     given = ctx.command.make_parser(ctx).parse_args(list(args))[0].get(param.name or "")
     values = [str(each) for each in (given if isinstance(given, list | tuple) else [given])]
     flag = max(param.opts, key=len)
@@ -187,8 +197,15 @@ def _value_hint(ctx: click.Context, param: click.Parameter, args: list[str]) -> 
     if isinstance(param.type, DeltaIdPrefix):
         is_first_argument = [param] == _arguments(ctx)[:1]
         return (is_first_argument and _bare_value_hint(ctx, values)) or _example(ctx)
-    if isinstance(param.type, _NUMBERS) and not isinstance(param.type, Seconds | WholeSeconds):
-        return f"Give a number, as in `{flag} {param.type.min or 1}`."
+    if isinstance(param.type, Duration | Seconds | WholeSeconds):
+        example = f"{param.type.max}h" if isinstance(param.type, WholeHours) else "10s"
+        # Only click's errors mention a range. Those of `inputs` show a form already.
+        return f"Give a duration, as in `{flag} {example}`." if "range" in message else ""
+    if isinstance(param.type, _NUMBERS):
+        return f"Give a number, as in `{flag} {getattr(param.type, 'min', None) or 1}`."
+    if isinstance(param.type, click.Choice):
+        meant = _corrected(values[0], [str(choice) for choice in param.type.choices])
+        return meant and f"Did you mean {meant!r}?"
     return ""
 
 

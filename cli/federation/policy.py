@@ -247,6 +247,8 @@ def show(session: Session, namespace: str) -> None:
     """Show all policies, or those that a namespace inherits and their combined effect."""
     found = session.call("policy_show", namespace=namespace.removesuffix("/*"))
     session.emit(found, describe_policies(found))
+    if not found["policies"]:
+        session.say_nothing_found()
 
 
 @command("explain", example="hive policy explain acme/healthcare --agent scribe")
@@ -268,6 +270,8 @@ def history(session: Session, namespace: str) -> None:
     session.emit(
         found, "\n\n".join(map(describe_action, found["actions"])) or "Nothing was proposed yet."
     )
+    if not found["actions"]:
+        session.say_nothing_found()
 
 
 @contextmanager

@@ -38,7 +38,7 @@ _HOOK_CONTEXT: Final = re.compile(r"\A<hook_context>[^<]*</hook_context>")
 """`gemini -p` puts the output of the first hook in front of the prompt."""
 _GENERATED_PROMPT: Final = re.compile(
     r"\s*(Another Claude session sent a message:\s*)?"
-    r"<(task-notification|agent-message|cross-session-message)[\s>]"
+    r"<(task-notification|(agent|teammate|cross-session)-message)[\s>]"
 )
 """Claude Code submits the end of a background task, and another agent's message, as a prompt."""
 

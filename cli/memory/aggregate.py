@@ -96,6 +96,8 @@ def budget(session: Session, **arguments: Any) -> None:
     ]
     header = "namespace", "asker", "unit", "rho left", "spent", "total"
     session.emit(found, table([header, *rows]) if rows else "No policy grants aggregates here.")
+    if not rows:
+        session.say_nothing_found()
     if not found["current"]:
         session.say("No quorum of voters answered, so recent charges may be missing.")
 

@@ -8,6 +8,8 @@ from typing import Any, Final
 
 import click
 
+from hive.errors import NotFound
+
 from ..common.command import command
 from ..common.flags import warn_ignored
 from ..common.inputs import DELTA_ID, Seconds, next_page_options
@@ -29,7 +31,7 @@ from .options import (
     viewing_agent,
     where_options,
 )
-from .reach import check_reach, reach_option, reach_options, say_nothing_found, say_reach
+from .reach import check_reach, reach_option, reach_options, say_reach
 from .watch import event_line
 
 SUMMARY_WIDTH: Final = 60
@@ -99,7 +101,7 @@ def _labels(memory: Mapping[str, Any]) -> str:
 def get(session: Session, **options: Any) -> None:
     """Show the current version of a memory, given its key or the id of any version."""
     check_reach(options)
-    memory = session.call("get", **_named(options))
+    memory = _look_up(session, "get", options)
     others = [f"{x['id'][:12]} by {x['author_name']}" for x in memory.get("conflicts", ())]
     metadata = json.dumps(memory["metadata"], ensure_ascii=False) if memory["metadata"] else ""
     key = memory.get("key") or ()
@@ -126,7 +128,7 @@ def get(session: Session, **options: Any) -> None:
 @must_see_option
 def history(session: Session, **options: Any) -> None:
     """Show the versions of a memory, the current one first."""
-    page = session.call("history", **_named(options))
+    page = _look_up(session, "history", options)
     _emit_page(session, page, "\n\n".join(map(shown, page["memories"])), "No more versions.")
 
 
@@ -140,6 +142,8 @@ def namespaces(session: Session, **options: Any) -> None:
     session.warn(found)
     rows = [(n["namespace"], n["count"], n["subtree_count"]) for n in found["namespaces"]]
     session.emit(found, table([("namespace", "memories", "with children"), *rows]))
+    if not rows:
+        session.say_nothing_found()
 
 
 @command("changes", example="hive changes --wait 30")
@@ -168,10 +172,14 @@ def changes(session: Session, **options: Any) -> None:
     say_reach(session, page)
 
 
-def _named(options: Mapping[str, Any]) -> dict[str, Any]:
+def _look_up(session: Session, operation: str, options: Mapping[str, Any]) -> dict[str, Any]:
     if (options["id"] is None) == (options.get("key") is None):
         raise click.UsageError("give either an ID or --key")
-    return given(options)
+    try:
+        return session.call(operation, **given(options))
+    except NotFound:
+        session.say_nothing_found()
+        raise
 
 
 def _emit_page(
@@ -180,8 +188,8 @@ def _emit_page(
     session.emit(page, text)
     if count:
         session.say(count)
-    if not session.is_json and not text:
-        say_nothing_found(session, if_empty)
+    if not text:
+        session.say_nothing_found(if_empty)
     if not session.is_json and page.get("final"):
         session.say("Final: nothing will be added at or before that time.")
     if not session.is_json and page["cursor"]:

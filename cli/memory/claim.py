@@ -62,6 +62,8 @@ def claim(
     else:
         done = session.call("claim", **given(options))
     session.emit(done, str(done["fence"]) if release is None and not ends else "Released.")
+    if release is None and not ends:
+        session.say_expiry(done)
 
 
 def _shown(claims: list[dict[str, Any]]) -> str:

@@ -133,6 +133,7 @@ def _export_lines(
         lines, below, bound, warnings = export_lines(client, ids, namespace)
     session.warn({"warnings": warnings})
     if not lines:
+        session.say_nothing_found()
         holding = f", such as {min(below)}" if below else ": see `hive namespaces`"
         raise StateError("nothing to export", hint=f"name a namespace that has memories{holding}")
     content = encode_json("".join(lines))

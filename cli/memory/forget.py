@@ -114,6 +114,8 @@ def forget(
             done = _forget_confirmed(call, done, filters)
     report(call, done)
     is_empty = not (_ids_in(done) or any(map(done.get, ("skipped", "left", "withdrawn"))))
+    if is_empty:
+        session.say_nothing_found()
     if is_empty and "source" in filters:
         report_near_sources(session, filters["source"], agent, dry_run=dry_run)
     if done.get("more") and yes and not dry_run:

@@ -21,7 +21,7 @@ from ..common.session import Session
 from .kg_import import import_
 from .kg_summary import overview_tables, summary_notes
 from .options import acting_agent, given, marks
-from .reach import check_reach, reach_options, say_nothing_found, say_reach
+from .reach import check_reach, reach_options, say_reach
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -218,8 +218,8 @@ def resolve(session: Session, **arguments: Any) -> None:
         for each in found["entities"]
     ]
     session.emit(found, table([("ENTITY", "DEFINED BY", "ALIASES"), *rows] if rows else []))
-    if not rows and not session.is_json:
-        say_nothing_found(session, "No entity is registered under this name.")
+    if not rows:
+        session.say_nothing_found("No entity is registered under this name.")
     _suggest(session, found, arguments)
 
 
@@ -394,8 +394,8 @@ def _ask(
     elif not parts:
         is_outgoing = arguments.get("direction") == "out" and not arguments.get("disagreements")
         is_overview = "entities" in answer
-        say_nothing_found(
-            session, f"No {key} found.{_INCOMING if is_outgoing and not is_overview else ''}"
+        session.say_nothing_found(
+            f"No {key} found.{_INCOMING if is_outgoing and not is_overview else ''}"
         )
     for note in summary_notes(answer):
         session.say(note)

@@ -13,7 +13,7 @@ from ..common.inputs import DELTA_ID
 from ..common.output import line, whose
 from ..common.session import Session
 from .options import acting_agent, given
-from .reach import check_reach, reach_options, say_nothing_found, say_reach
+from .reach import check_reach, reach_options, say_reach
 
 
 @command("lineage", example="hive lineage 3f9a1c2b --direction up")
@@ -62,8 +62,8 @@ def _list_dependents(session: Session, arguments: dict[str, Any]) -> None:
     session.emit(found, "\n".join(f"{x['depth']:>3}  {_line(x)}" for x in found["dependents"]))
     if found["truncated"]:
         session.say("Truncated: raise --count, or name a --kind.")
-    elif not found["dependents"] and not session.is_json:
-        say_nothing_found(session, "No current memory rests on it.")
+    elif not found["dependents"]:
+        session.say_nothing_found("No current memory rests on it.")
     say_reach(session, found)
 
 

@@ -40,6 +40,8 @@ def log(session: Session, **options: Any) -> None:
     """
     found = session.call("log", **given(options))
     session.emit(found, shown(found))
+    if not found["entries"]:
+        session.say_nothing_found()
 
 
 def shown(found: Mapping[str, Any]) -> str:

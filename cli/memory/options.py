@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, TypeVar
 
@@ -42,10 +41,9 @@ def _json_object(ctx: click.Context, param: click.Parameter, text: str | None) -
     except (ValueError, RecursionError):
         found = None
     if not isinstance(found, dict):
-        pair = re.fullmatch(r"([\w.-]+) ?(?:==?|:) ?([\w .@-]+)", text)
-        name, value = pair.groups() if pair else ("user", "ann")
-        is_number = re.fullmatch("0|[1-9][0-9]{0,14}", value)
-        example = json.dumps({name: int(value) if is_number else value}, ensure_ascii=False)
+        from hive.api.values import object_example
+
+        example = object_example(text)
         raise click.BadParameter(f"expected a JSON object, such as {param.opts[-1]} '{example}'")
     return found
 

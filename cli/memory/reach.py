@@ -58,13 +58,6 @@ def check_reach(options: Mapping[str, Any]) -> None:
         warn_ignored("without `--reach federation`", "--timeout")
 
 
-def say_nothing_found(session: Session, sentence: str) -> None:
-    """A stopped node has not received what other nodes wrote since it last ran."""
-    session.say(sentence)
-    if session.has_saved_peers and not session.is_node_running():
-        session.say("This node is not running, so it may lack what other nodes wrote: `hive up`.")
-
-
 def say_reach(session: Session, answer: Mapping[str, Any]) -> None:
     """Says who was asked, and what the answer lacks."""
     if (gap := answer.get("evidence_incomplete")) and not session.is_json:

@@ -20,7 +20,7 @@ from .options import (
     offset_option,
     shown,
 )
-from .reach import check_reach, reach_options, say_nothing_found, say_reach
+from .reach import check_reach, reach_options, say_reach
 
 CUT_OFF_MS: Final = 900_000
 """Recall warns when the node's knowledge of revocations is older than this."""
@@ -117,8 +117,8 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
         session.say("Final: nothing will be added at or before that time.")
     if found.get("omitted") and not session.is_json:
         session.say(f"Results left out by the token budget: {found['omitted']}.")
-    elif not (hits or links) and not session.is_json:
-        say_nothing_found(session, "No memories found.")
+    elif not (hits or links):
+        session.say_nothing_found("No memories found.")
     say_reach(session, found)
     if (age_ms := found["freshness_age_ms"] or 0) > CUT_OFF_MS:
         session.say(cut_off(age_ms))

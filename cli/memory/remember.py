@@ -19,7 +19,6 @@ from ..common.inputs import (
 )
 from ..common.output import counted, facts
 from ..common.session import Session
-from ..common.times import moment
 from .options import acting_agent, field_options, given, queue_option, scope_option
 
 _CLEARED: Final[dict[str, dict[str, Any]]] = {
@@ -136,8 +135,7 @@ def wait(session: Session, ids: tuple[str, ...], **options: Any) -> None:
 
 def _emit_written(session: Session, done: dict[str, Any]) -> None:
     session.emit(done, done["id"])
-    if "expires_at_ms" in done and not session.is_json:
-        session.say(f"It expires at {moment(done['expires_at_ms'])}.")
+    session.say_expiry(done)
 
 
 def _checked(options: dict[str, Any]) -> dict[str, Any]:

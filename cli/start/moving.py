@@ -18,6 +18,7 @@ from hive.api.admin.moving import Survey
 from hive.client.client import connect
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError, HiveError, StateError
+from hive.federation.invites import OrgInvite, parse_invite
 from hive.memory.namespaces import COMMONS
 from hive.moving.plan import Offer, Plan
 from hive.moving.settings import dropped_settings, keeps_residency
@@ -26,6 +27,8 @@ from hive.moving.transfer import transfer
 from hive.node.config import NodeConfig
 from hive.node.home import first_settings, initialise
 from hive.node.hosts.aliases import alias_notice
+from hive.node.issuer.enrolment import read_node_invite
+from hive.node.orgs.joining import require_usable_invite
 from hive.node.ownership import require_owner
 from hive.trust.capability import ALL_ACTIONS, covers_namespace
 
@@ -61,8 +64,18 @@ def move_home(session: Session, invite: str, options: MoveOptions, join: Join) -
     if switch.is_committed or switch.old.settings().federation == offer.federation:
         _finish_again(session, switch, options)
         return
+    if not switch.new.exists:
+        _require_usable(invite, switch.new.path)
     passphrase = _passphrase(session, switch)
     _move(session, offer, _survey(session, passphrase), passphrase, options, join)
+
+
+def _require_usable(text: str, new_home: Path) -> None:
+    """Raises for an expired invite, as joining would after the plan."""
+    if isinstance(invite := parse_invite(text), OrgInvite):
+        require_usable_invite(invite, new_home)
+    else:
+        read_node_invite(text, new_home)
 
 
 def found_and_move(session: Session, typed: dict[str, Any], options: MoveOptions) -> None:
@@ -120,7 +133,11 @@ def _move(
     region = survey["region"] if keeps_residency(plan) and switch.old.settings().residency else ""
     session.say(_described(plan, switch, network, is_brief=options.is_quiet))
     session.warn(survey)
+    check_address = partial(
+        check_listen, session, options.listen, offer.addresses, is_up=True, proxy=options.proxy
+    )
     if options.is_dry_run:
+        check_address(is_dry_run=True)
         session.emit({"dry_run": True, **_report(plan, switch)}, "Nothing was changed.")
         return
     if not options.is_confirmed:
@@ -142,9 +159,7 @@ def _move(
             stop_node(session, STORE_WAIT_S)
         try:
             with _resumable():
-                check_listen(
-                    session, options.listen, offer.addresses, is_up=True, proxy=options.proxy
-                )
+                check_address()
                 plan = trio.run(transfer, switch, plan, network, passphrase, partial(bar, "Moving"))
         except HiveError:
             if was_running and switch.old.exists:

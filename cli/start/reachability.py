@@ -10,10 +10,10 @@ from hive.addresses import format_address, parse_address, parse_seed
 from hive.errors import ConfigError
 from hive.node import config
 from hive.node.home import Home, first_settings
-from hive.node.network.reachability import bind_failure, isolation
+from hive.node.network.reachability import isolation
 
 from ..common.detached import stop_node
-from ..common.new_node import free_port, is_loopback
+from ..common.new_node import free_port, is_loopback, require_bindable
 from ..common.session import Session
 from ..mcp.connection import STOP_S, LocalNode
 
@@ -23,10 +23,7 @@ def listen_address(session: Session, given: str | None, peers: Sequence[str] = (
     settings = Home(session.home).settings()
     host, port = settings.listen, settings.tls_port
     if given:
-        wanted = parse_address(given)
-        if wanted[1] != port and (failure := bind_failure(wanted)):
-            hint = "pass --listen with a free port and an address of this machine"
-            raise ConfigError(f"cannot listen on {given}: {failure}", hint=hint)
+        require_bindable(session, given)
         return given
     if is_loopback(host) and not (peers and all(map(is_loopback, peers))):
         host = "::" if peers and all(each.startswith("[") for each in peers) else "0.0.0.0"

@@ -1,10 +1,11 @@
-"""Reads times, durations and lists as people and models write them: "yesterday", "7d", "a, b".
+"""Reads times, durations, lists and filters as people and models write them: "7d", "a, b".
 
 The command line and the MCP tools both use these readers, and send the node the exact value.
 """
 
 from __future__ import annotations
 
+import json
 import re
 from typing import Final
 
@@ -35,6 +36,14 @@ TIME_ARGUMENTS: Final = frozenset({"until", *_STARTS, *_MOMENTS, *_ENDS})
 def comma_separated(text: str) -> list[str]:
     """The items of "a, b", without empty ones."""
     return [item.strip() for item in text.split(",") if item.strip()]
+
+
+def object_example(text: str) -> str:
+    """The JSON object that a text such as "row=3" means, or else any example."""
+    pair = re.fullmatch(r"([\w.-]{1,60}) ?(?:==?|:) ?([\w .@-]{1,60})", text)
+    name, value = pair.groups() if pair else ("user", "ann")
+    is_number = re.fullmatch("0|[1-9][0-9]{0,14}", value)
+    return json.dumps({name: int(value) if is_number else value}, ensure_ascii=False)
 
 
 def duration_s(argument: str, text: str) -> float | None:
@@ -73,6 +82,7 @@ def time_from_words(argument: str, text: str, now_ms: int = 0) -> str | None:
     from hive.node import clocks
 
     _require_clear_unit(argument, text)
+    argument = argument.removesuffix("_ms")
     words = " ".join(text.lower().replace("_", " ").split())
     if words == "now" or not re.search("[a-su-y]", words):  # ISO 8601 has only "T" and "Z"
         return None

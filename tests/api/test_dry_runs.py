@@ -75,7 +75,7 @@ def test_every_dry_run_has_the_outcome_of_its_real_call(in_world):
         samples = await valid_calls.furnish(world)
         request = await valid_calls.prepare(samples, "org_leave")
         assert await compared(samples, request._replace(node=NODE)) != "done"  # it has the root
-        assert await outcome(samples, request, dry_run=True) == "done"
+        assert await compared(samples, request) == "done"
 
     in_world(scenario, names=NAMES)
     in_world(leaving, names=NAMES)

@@ -19,6 +19,7 @@ from tests.support.architecture.source_tree import PRODUCT, Source, sources
 
 PAGE = "the offset of the next page of a DHT lookup"
 HARMLESS: dict[str, str] = {
+    "cli/common/guesses.py:--skip": "not an option: it gets the hint `--offset`",
     "hive/api/graph/links.py:skipped": "part of a result, not a setting",
     "hive/api/calls/results.py:skipped": "part of a result, not a setting",
     "hive/protocol/discovery/queries.py:skip_pointers": PAGE,

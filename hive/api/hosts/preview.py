@@ -8,12 +8,14 @@ from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
+from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.queries.filters import NO_FILTER
 from hive.memory.stored_text import TextSource, stored
 from hive.node.presentation import views
 from hive.node.relocation.layouts import Layout
 from hive.node.relocation.planning import OTHER_PROJECTS, own_entries, why_never_shared
+from hive.policy.decisions import ALLOW
 from hive.trust.capability import covers_namespace
 
 EXAMPLE_COUNT: Final = 5
@@ -42,6 +44,11 @@ async def preview_of(
     pairs = zip(plan.entries, contents, strict=True)
     texts = [held for held, content in pairs if content and not content.is_removal]
     examples = [*present[:EXAMPLE_COUNT], *texts][:EXAMPLE_COUNT]
+    if memories and _is_refused_by_policy(call, layout.home):
+        call.warnings.append(
+            f"The policy of {layout.home} refuses or holds new memories, so yours may stay where "
+            "they are: see `hive policy show`."
+        )
     return Preview(
         present=dict(Counter(held.delta.header.namespace for held in present)),
         relocated=dict(Counter(held.delta.header.namespace for held in memories)),
@@ -49,6 +56,17 @@ async def preview_of(
         examples=[_example(call, held) for held in examples],
         staying=dict(plan.staying),
     )
+
+
+def _is_refused_by_policy(call: Call, namespace: str) -> bool:
+    """Asks for the default agent, which signs each copy that the memory's author cannot."""
+    node = call.node
+    agent = node.agents.find(node.settings.agent)
+    record = node.agents.record_of(agent) if agent else None
+    if not (record and (chain := node.facades.records.live_chain(record))):
+        return False
+    decision = node.access.decide_write(chain, Kind.MEMORY, namespace, node.own.region, call.now_ms)
+    return decision.effect != ALLOW
 
 
 def _example(call: Call, held: Held) -> str:

@@ -7,7 +7,7 @@ from typing import Annotated, Final, TypedDict
 
 import trio
 
-from hive.api.calls.arguments import Encoded
+from hive.api.calls.arguments import DryRun, Encoded
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
@@ -103,6 +103,7 @@ async def upgrade(
         Sequence[str], "Stopped nodes (ORG/NAME) or organisations that need not answer."
     ] = (),
     wait_s: _Wait = WAIT_S,
+    dry_run: DryRun = False,
 ) -> UpgradeStatus:
     """Switch the federation to the new formats, for good. Older nodes are refused afterwards."""
     node, governance = call.node, call.node.governance
@@ -112,8 +113,12 @@ async def upgrade(
     if status["upgraded"]:
         return status
     _require_ready(status, without)
-    if charter or not governance.is_enabled:
-        await decide(node, SubmitCharter(await _signed_charter(node, charter)))
+    needs_charter = charter or not governance.is_enabled
+    signed = await _signed_charter(node, charter) if needs_charter else None
+    if dry_run:
+        return status
+    if signed:
+        await decide(node, SubmitCharter(signed))
     else:
         await propose(node, UPGRADE, bytes([NEW_FORMATS]))
     return {**status, "upgraded": True}

@@ -14,7 +14,8 @@ _HIDDEN_FLAGS: Final = ("isMeta", "isSidechain", "isCompactSummary", "isApiError
 _GENERATED: Final = re.compile(
     r"<(system-reminder|task-notification|ide_\w+|(?:local-)?command-\w+|bash-\w+)>"
     r".*?(?:</\1>|\Z)"
-    r"|\A\s*(?:Another Claude session sent a message:\s*)?<(?:agent|cross-session)-message[\s>].*"
+    r"|\A\s*(?:Another Claude session sent a message:\s*)?"
+    r"<(?:agent|teammate|cross-session)-message[\s>].*"
     r"|\[Request interrupted by user[^\]]{0,40}\]",
     re.DOTALL,
 )

@@ -44,6 +44,12 @@ POLL_INTERVAL_S_MAX: Final = 3.0
 _INVITE_AGAIN: Final = "ask the inviting operator for a new invite; only the latest one works"
 
 
+def require_usable_invite(invite: OrgInvite, path: Path) -> None:
+    """Raises `StateError` if it has expired, unless this home has made its request already."""
+    if not is_keyring(Home(path).keys):
+        require_unexpired(invite.not_after_ms, now_ms())
+
+
 class OrgJoin:
     """Creates the organisation's keys in the home, or opens those of an earlier attempt."""
 
@@ -61,8 +67,7 @@ class OrgJoin:
         require_org(invite.name, invite.namespaces, invite.assertions)
         require_place(place)
         require_region(place.region, invite.regions)
-        if not is_keyring(Home(path).keys):  # a request outlives its invite
-            require_unexpired(invite.not_after_ms, now_ms())
+        require_usable_invite(invite, path)
         self._path, self._invite, self._settings, self._place = path, invite, settings, place
         self._proxy = joining_proxy(Home(path), settings.proxy)
         self._routes = invite_routes(invite.addresses, invite.secret)

@@ -27,6 +27,7 @@ from typing import Final
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import is_namespace
+from hive.memory.projects import has_own_records
 from hive.policy.decisions import ALLOW
 from hive.policy.grants import Grant, Loss
 from hive.protocol.aggregates.budgets import CHARGE, VOUCHER_LIFE_MS, PrivacyBudgets
@@ -232,7 +233,8 @@ class AggregateHolder(Component):
         namespaces = tuple(
             name
             for name in core.reader.namespaces(prefix)
-            if core.access.may_hold(core.own.peer, name)
+            if (name == prefix or not has_own_records(name))
+            and core.access.may_hold(core.own.peer, name)
             and self._permits(job, trial.agent, name, now)
         )
         job.computing_since_us = now.monotonic_us

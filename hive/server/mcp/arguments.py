@@ -29,7 +29,14 @@ import re
 from typing import Any, Final
 
 from hive.api.calls.schema import Schema
-from hive.api.values import TIME_ARGUMENTS, comma_separated, duration_s, time_from_words
+from hive.api.values import (
+    TIME_ARGUMENTS,
+    comma_separated,
+    duration_s,
+    object_example,
+    time_from_words,
+)
+from hive.errors import ConfigError
 
 HOST_ARGUMENTS: Final = frozenset({"wait_for_previous"})
 """Gemini CLI adds this scheduling flag to every tool, and forwards it."""
@@ -37,6 +44,7 @@ _TIMESTAMP: Final = re.compile(r"\d{9,15}(\.0*)?")
 """Shorter digit strings are ISO 8601, such as 2026 and 20260517."""
 _SINGLE_QUOTED: Final = re.compile(r"\[\s*'[^'\\]*'(?:\s*,\s*'[^'\\]*')*\s*\]")
 """A list of texts as Python prints it."""
+_OBJECTS: Final = frozenset({"where", "metadata"})
 _SEPARATED_LISTS: Final = frozenset(
     {"tags", "kinds", "labels", "actions", "parents", "must_see", "ids"}
 )
@@ -54,6 +62,10 @@ def conformed(schema: Schema, value: Any, name: str = "") -> Any:
         is_timestamp = "integer" in options and _TIMESTAMP.fullmatch(value)
         if "string" not in options or is_timestamp:
             value = _decoded(value)
+        if isinstance(value, str) and name in _OBJECTS and options.keys() <= {"object", "null"}:
+            raise ConfigError(
+                f"{name} is not an object", hint=f"give one such as {object_example(value)}"
+            )
     if isinstance(value, float) and value.is_integer() and "integer" in options:
         return int(value)
     if type(value) is int and "string" in options and not {"integer", "array"} & options.keys():
@@ -83,8 +95,8 @@ def _from_words(options: dict[str, Schema], text: str, name: str) -> Any:
         return [text.strip()] if text.strip() else []
     if text.strip().lower() in options.get("string", {}).get("enum", ()):
         return text.strip().lower()
-    if (argument := name.removesuffix("_ms")) in TIME_ARGUMENTS:
-        return time_from_words(argument, text)
+    if name.removesuffix("_ms") in TIME_ARGUMENTS:
+        return time_from_words(name, text)
     return duration_s(name, text) if name.endswith("_s") else None
 
 

@@ -49,6 +49,7 @@ def test_queries_and_their_refusals(tmp_path, monkeypatch):
 
             await settled([acme, bell])
             ids = (await acme.call("remember_many", items=ITEMS, namespace="acme/x/y"))["ids"]
+            await acme.call("remember", text="otter", namespace="acme/x/hive.projects")  # uncounted
             await acme.call(
                 "link", subject="otter", relation="eats", object="eel", namespace="acme/x"
             )

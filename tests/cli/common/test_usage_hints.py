@@ -85,7 +85,7 @@ grep => 'search'
 ps => 'status'
 stauts => 'status'
 whoami => `hive status`
-restart => `hive down && hive up --detach`
+restart => `hive down`, then `hive up --detach`
 sync => `hive status`
 agent create => 'issue'
 agent revoke => `hive revoke NAME`
@@ -97,6 +97,16 @@ get k => `hive get --key k`
 export out.jsonl => `hive export -o out.jsonl`
 token create bot => `hive token create --agent bot`
 claim release t => `hive claim NAME --release FENCE`
+save => `hive export --output FILE`
+node stop => `hive down`
+list --reverse => `hive changes --from-start`
+remember x --tags a,b => `--tag a --tag b`
+remember x --tags=a,b => `--tag a --tag b`
+invite desk --hours 2d => `--hours 24h`
+changes --wait 5m => `--wait 10s`
+agent list --idle-for 0s => `--idle-for 10s`
+kg query --depth deep => `--depth 1`
+mcp install claude => Did you mean 'claude-code'?
 import => Example: hive import
 """
 
@@ -196,6 +206,15 @@ def test_a_listing_since_a_time_in_words_can_be_continued(laptop):
     assert [x["text"] for x in laptop.ask("list", *" ".join(options).split())["memories"]] == [
         "One"
     ]
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    "line", ["claim job --ttl 5m", "token create --expires-in 6mo", "token task job"]
+)
+def test_a_claim_and_a_token_show_their_expiry(laptop, line):
+    made = laptop.type(*line.split())
+    assert (len(made.stdout.split()), "It expires at 20" in made.stderr) == (1, True)
 
 
 @pytest.mark.integration

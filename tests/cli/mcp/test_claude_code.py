@@ -51,7 +51,7 @@ def test_a_renamed_transcript_folder_follows_only_the_cd_command(tmp_path, monke
 
 def test_another_agents_message_gets_no_memories(project):
     project.remember(TEXT)
-    for tag in ("agent-message", "cross-session-message"):
+    for tag in ("agent-message", "teammate-message", "cross-session-message"):
         message = f'<{tag} from="tester">\n{TEXT}\n</{tag}>'
         assert project.hook(message) == []
         assert project.hook(f"Another Claude session sent a message:\n{message}") == []

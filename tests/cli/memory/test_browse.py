@@ -57,7 +57,7 @@ def test_a_list_of_an_empty_namespace_names_those_with_memories(laptop):
         ("forget", "--prefix", "home", "--contains", "", "--yes"),
         ("remember", "a", "--metadata", "[1]"),
         ("remember", "a", "--confidence", "nan"),
-        ("list", "--as-of", "Tuesday"),
+        ("list", "--as-of", "someday"),
         ("token", "create", "--expires-in", "30"),
     ],
 )

@@ -48,7 +48,8 @@ def test_status_metrics_and_peers_work_without_a_running_node(laptop: Laptop) ->
     assert not any(term in shown for term in ("step ", "None", "bodies"))
     assert laptop.ask("status")["node"]["name"] == "laptop"
     assert laptop.type("metrics").exit_code == 0
-    assert laptop.ask("peers") == {"peers": [], "absent": [], "may_have_other_nodes": False}
+    nobody = {"peers": [], "absent": [], "unchecked": []}
+    assert laptop.ask("peers") == nobody | {"may_have_other_nodes": False}
     drawn = laptop.type("peers", "--tree").stdout
     assert "cluster cell-1" in drawn
     assert "laptop: this node, healthy" in drawn

@@ -77,6 +77,11 @@ def test_a_write_shows_the_expiry_that_it_set(host):
     assert days(host.use("update", id=lasting["id"], ttl_s="2 Weeks")) == 14
 
 
+def test_a_pair_instead_of_an_object_gets_the_object(host):
+    assert '{"user": "ann"}' in host.error("list", where="user=ann")
+    assert '{"row": 3}' in host.error("store", content="Lease", metadata="row: 3")
+
+
 def test_a_batch_shows_its_expiries(served):
     host = Host(served, "full", namespace="home/batch-expiries")
     done = host.use("remember_many", items=[{"text": "a"}, {"text": "b", "ttl_s": "1d"}])
