@@ -544,9 +544,11 @@ class GraphIndex:
     def freeze(self) -> bool:
         """Begins a scrub, if anything was erased: page splits leave stale copies of rows.
 
-        Until `thaw`, changes stay in the journal, so that `copy_frozen` can read the main file.
+        A scrub also returns the file's free pages to the disk. Until `thaw`, changes stay in the
+        journal, so that `copy_frozen` can read the main file.
         """
-        if self._path and self.db.execute("SELECT needs_scrub FROM progress").fetchone()[0]:
+        is_due = "SELECT needs_scrub OR freelist_count FROM progress, pragma_freelist_count"
+        if self._path and self.db.execute(is_due).fetchone()[0]:
             self._checkpoint()
             self.db.execute("PRAGMA wal_autocheckpoint = 0")
             self._is_frozen = True
