@@ -55,7 +55,7 @@ async def compact(call: Call) -> View:
     collected = await eraser.collect()
     if collected.obstacle:
         call.warnings.append(f"not all unused trust records were deleted: {collected.obstacle}")
-    before, after = await eraser.erase()
+    before, after = await eraser.erase(packs_all=True)
     return {"bytes_before": before, "bytes": after}
 
 

@@ -190,12 +190,12 @@ class Eraser:
         if scope.cancelled_caught:
             self._driver.log.write("warning", "erasure_postponed", hint="run `hive compact`")
 
-    async def erase(self) -> tuple[int, int]:
+    async def erase(self, *, packs_all: bool = False) -> tuple[int, int]:
         """Runs one pass now; returns the size of the store's file before and after."""
         await self.sweep_cut_off()
         await self._places.review()
         async with self._lock:
-            return await self._erase()
+            return await self._erase(packs_all)
 
     async def sweep_cut_off(self) -> None:
         """Applies the erasures that are due to cut-off deltas and reissues."""
@@ -237,7 +237,7 @@ class Eraser:
             "edits of a forgotten text could not be erased", hint="check the free disk space"
         )
 
-    async def _erase(self) -> tuple[int, int]:
+    async def _erase(self, packs_all: bool = False) -> tuple[int, int]:
         began_us = clocks.read().monotonic_us
         await self._drop_forgotten_edits()
         collected_count, purged = self._storage.status().collected_record_count, self._purged()
@@ -246,7 +246,7 @@ class Eraser:
         if self._held_writes.unscrubbed_count:
             await trio.to_thread.run_sync(self._store.apply, [])  # waits for drops in flight
         drops = Drops.load(self._store)
-        before, after = await trio.to_thread.run_sync(self._rewrite, bool(purged))
+        before, after = await trio.to_thread.run_sync(self._rewrite, bool(purged), packs_all)
         self._collected_count = collected_count
         done = [tombstone(prefix, SCRUBBED) for prefix in purged]
         done += [drops.scrubbed_write()] if self._held_writes.unscrubbed_count else []
@@ -264,7 +264,7 @@ class Eraser:
             await self._postgres.scrub()
             self.failure = None
 
-    def _rewrite(self, sweeps: bool = False) -> tuple[int, int]:
+    def _rewrite(self, sweeps: bool = False, packs_all: bool = False) -> tuple[int, int]:
         abandoned = self._home.store.with_suffix(".compact")  # left by a killed compaction
         try:
             if abandoned.exists():
@@ -277,6 +277,7 @@ class Eraser:
             last_writes=self._place,
             checkpoint=trio.from_thread.check_cancelled,
             sweeps=sweeps,
+            packs_all=packs_all,
         )
 
     def _place(self, data: Path) -> list[Write]:

@@ -46,12 +46,13 @@ def copy_entries(
     checkpoint: Callable[[], None] = lambda: None,
     marks_erased: bool = False,
     packs: bool = False,
+    packs_all: bool = False,
 ) -> None:
     """Writes what a transaction sees into an empty directory, and waits for the disk.
 
     `checkpoint` may raise to cancel. `marks_erased` marks the copy's erased rows as scrubbed.
     `packs` makes the copy as small as possible. Otherwise it has no packs, so that earlier releases
-    can open it. Raises `lmdb.Error` and `OSError`.
+    can open it. `packs_all` ignores `packing.ROW_COUNT_MIN`. Raises `lmdb.Error` and `OSError`.
     """
     env = lmdb.open(
         str(directory),
@@ -65,7 +66,7 @@ def copy_entries(
     try:
         into = Tables(*(env.open_db(name.encode()) for name in TABLE_NAMES))
         copy = _Copy(env, checkpoint)
-        packing = Packing(source, tables, checkpoint)
+        packing = Packing(source, tables, checkpoint, packs_all=packs_all)
         for name in TABLE_NAMES:
             with source.cursor(db=getattr(tables, name)) as cursor:
                 entries = id_index.entries_under(source, tables) if name == "ids" else iter(cursor)

@@ -51,7 +51,8 @@ from hive.wire import merkle
 from hive.wire.ids import DIGEST_BYTES
 
 ROW_COUNT_MIN: Final = 64
-"""A store's first packs must cover this many rows. Until then, release 0.12 can open it."""
+"""A store's first packs must cover this many rows, unless a user has asked for the compaction.
+Until then, release 0.12 can open it."""
 PACK_BYTES_MAX: Final = 3 * 4_096 - 512
 """For deltas that were signed separately. LMDB stores a large value in whole pages."""
 LARGE_PACK_BYTES_MAX: Final = 24 * 4_096
@@ -71,10 +72,13 @@ class _NewPack(NamedTuple):
 class Packing:
     """Rewrites the tables of one snapshot. Call `entries` for each, in the order of `Tables`."""
 
-    def __init__(self, txn: Transaction, tables: Tables, checkpoint: Callable[[], None]) -> None:
+    def __init__(
+        self, txn: Transaction, tables: Tables, checkpoint: Callable[[], None], *, packs_all: bool
+    ) -> None:
         self._txn = txn
         self._tables = tables
         self._checkpoint = checkpoint
+        self._row_count_min = 0 if packs_all else ROW_COUNT_MIN
         self._reader = EntryReader(txn, tables)
         self._org_of = lru_cache(maxsize=1_024)(stored_orgs(txn, tables))
         self._targets_in = lru_cache(maxsize=1_024)(partial(_targets_in, self._reader))
@@ -125,8 +129,8 @@ class Packing:
 
     def _log(self, stored: Iterator[Entry]) -> Iterator[Entry]:
         packs = self._new_packs()
-        first = list(islice(packs, ROW_COUNT_MIN))
-        if len(self._packed) < ROW_COUNT_MIN and not is_packed(self._txn, self._tables):
+        first = list(islice(packs, self._row_count_min))
+        if len(self._packed) < self._row_count_min and not is_packed(self._txn, self._tables):
             self._packed.clear()
             yield from stored
             return
@@ -206,13 +210,15 @@ class Packing:
     def _pack(self, rows: list[Held], *, is_batch: bool) -> _NewPack:
         first = rows[0]
         org = self._org_of(first.delta.header.leaf) or b""
-        dictionary = b"" if is_batch else dictionary_for(first.delta, org)
+        # A dictionary can add a page to the store, which a few large packs never make up for.
+        is_large = is_batch or any(len(held.delta.body) >= _LARGE_BYTES for held in rows)
+        dictionary = b"" if is_large else dictionary_for(first.delta, org)
         value = encode_pack(rows, self._forget_values, dictionary)
         if Pack(value, dictionary).all_held(first.row) != rows:
             raise ValueError("the pack differs from its rows")
         if is_batch:
             self._release_shared(rows)
-        else:
+        if dictionary:
             self._dictionaries[dictionary_key_in(value)] = dictionary
         if not has_own_positions(value):
             self._counts[number_key(first.row)] = len(rows)

@@ -2,8 +2,8 @@
 
 A *pack* is a kind of block (see `blocks`) that only a compaction writes. It holds either one signed
 batch, or deltas of any logs that were signed separately and are erased or are forgets. Only the
-second kind has a dictionary. If the deltas follow each other in one log, `positions` lists only the
-first.
+second kind can have a dictionary. If the deltas follow each other in one log, `positions` lists
+only the first.
 
     a zero byte, 128 plus the count of deltas, the key of a dictionary, whether they are of one log,
     the size of the next part, the headers, proofs and receipts in zlib's format, the other bodies

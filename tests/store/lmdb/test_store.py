@@ -5,7 +5,6 @@ from __future__ import annotations
 import tempfile
 from dataclasses import replace
 from pathlib import Path
-from unittest import mock
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -35,7 +34,7 @@ from hive.protocol.ports import (
 )
 from hive.protocol.state import digests
 from hive.protocol.state.digests import replica_digest
-from hive.store.lmdb import id_index, packing, saved_digests
+from hive.store.lmdb import id_index, saved_digests
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.erasure.rewrite import rewrite
 from hive.store.lmdb.folded_forgets import targets_of
@@ -204,8 +203,7 @@ class StoreAgainstModel(RuleBasedStateMachine):
     @rule()
     def compact(self) -> None:
         self.flush()
-        with mock.patch.object(packing, "ROW_COUNT_MIN", 1):
-            rewrite(self.lmdb, sweeps=True)
+        rewrite(self.lmdb, sweeps=True, packs_all=True)
         assert check(self.lmdb) == ()
         assert self.lmdb.reindex(is_dry_run=True) == 0
 

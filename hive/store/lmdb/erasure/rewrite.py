@@ -105,12 +105,14 @@ def rewrite(
     last_writes: Callable[[Path], Sequence[Write]] = lambda data: (),
     checkpoint: Callable[[], None] = lambda: None,
     sweeps: bool = False,
+    packs_all: bool = False,
 ) -> tuple[int, int]:
     """Returns the file's size before and after. Raises `StoreError`.
 
     `copied` runs after step 2. `last_writes` is given the new file and returns writes for it alone.
     `checkpoint` runs often. If any of them raises, the store keeps its old file. `sweeps` also
     deletes the receipts that only truncated deltas needed, which costs a scan of the copy.
+    `packs_all` packs the erased rows however few they are.
     """
     data = store.directory / DATA_FILE
     try:
@@ -121,7 +123,7 @@ def rewrite(
             cleanup.callback(shutil.rmtree, folder)
             journal = Journal()
             cleanup.callback(journal.close)
-            progress = _copy(store, journal, folder, checkpoint)
+            progress = _copy(store, journal, folder, checkpoint, packs_all)
             copied()
             new = OpenFile(*open_environment(folder, store.config))
             cleanup.callback(lambda: store.tables is new.tables or new.env.close())
@@ -161,7 +163,11 @@ def _require_space(store: LmdbStore) -> None:
 
 
 def _copy(
-    store: LmdbStore, journal: Journal, folder: Path, checkpoint: Callable[[], None]
+    store: LmdbStore,
+    journal: Journal,
+    folder: Path,
+    checkpoint: Callable[[], None],
+    packs_all: bool,
 ) -> PutMeta:
     with ExitStack() as snapshot:
         with store.commit_lock:
@@ -177,6 +183,7 @@ def _copy(
             checkpoint=checkpoint,
             marks_erased=True,
             packs=True,
+            packs_all=packs_all,
         )
         count, last_row = txn.stat(tables.erased)["entries"], load_counters(txn, tables).row
     return PutMeta(SCRUBBED_META, _PROGRESS.pack(count, last_row))
