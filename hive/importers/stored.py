@@ -166,8 +166,17 @@ def current_item(client: Caller, id: str) -> Item:
 
 def recent_versions(client: Caller, id: str) -> list[Item]:
     """The first page of a memory's history, without dates. Empty if it has just been erased."""
+    return list(map(_item_of, _history_page(client, id)))
+
+
+def version_ids(client: Caller, id: str) -> list[str]:
+    """Of the `recent_versions`."""
+    return [memory["id"] for memory in _history_page(client, id)]
+
+
+def _history_page(client: Caller, id: str) -> list[dict[str, Any]]:
     try:
-        return list(map(_item_of, client.call("history", id=id)["memories"]))
+        return list(client.call("history", id=id)["memories"])
     except NotFound:
         return []
 

@@ -3,8 +3,8 @@
 An `erasure` entry has the key of its digests, and a list of items:
 
     vID DIGESTS...;CELLS    a version: the start of its id, and the digests of each of its clues
-                            (`hive.memory.erasure.passages`). If it had metadata, digests of the
-                            names and of the values follow
+                            (`hive.memory.erasure.passages`). If it had metadata, two digests
+                            follow for each cell: of its name, and of that with its value
     tCOUNT DIGEST           a term of `subject erase`, and its number of words
 
 The node writes a version before the forget, so it counts only once that version is unreadable. Each
@@ -22,6 +22,7 @@ import re
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Iterator, Sequence
 from hashlib import blake2b
+from itertools import islice
 from typing import Final, NamedTuple
 
 from hive.memory.erasure.passages import Passages
@@ -34,13 +35,14 @@ ID_PREFIX_BYTES: Final = 9
 DIGEST_LENGTH: Final = 8
 CLUE_DIGEST_COUNT_MAX: Final = 2_048
 """Two such clues fit in a block. A text with more passages is recognised by some of them."""
+CELL_COUNT_MAX: Final = 256
 KEY_IN_FILE: Final = re.compile(rb'\n[^ \n]+ 0 \w+ 0 1 \["erasure","",\{"([0-9a-f]{64})"')
 """It does not match an agent's block, which starts with a stamp."""
 
 _BLOCK_START: Final = re.compile(r'\d+ \w+ 0 1 \["erasure(?:-key)?",')
 _PAYLOAD_BYTES_MAX: Final = CONTENT_BYTES_MAX - 256
 _DIGEST: Final = f"[0-9A-Za-z+/]{{{DIGEST_LENGTH}}}"
-_VERSION: Final = re.compile(rf"v[0-9A-Za-z+/]{{12}}(?: (?:{_DIGEST})+)*(?:;{_DIGEST}{_DIGEST})?")
+_VERSION: Final = re.compile(rf"v[0-9A-Za-z+/]{{12}}(?: (?:{_DIGEST})+)*(?:;(?:{_DIGEST * 2})+)?")
 _TERM: Final = re.compile(rf"t[1-9]\d{{0,3}} {_DIGEST}")
 
 
@@ -80,8 +82,8 @@ class Digests:
         return b64encode(state.digest()).decode()
 
     def of_cells(self, passages: Passages) -> str:
-        names, values = passages.cells
-        return self.of(names) + self.of(values) if names else ""
+        cells = islice(passages.cells.items(), CELL_COUNT_MAX)
+        return "".join(self.of(name) + self.of(f"{name}\n{value}") for name, value in cells)
 
     def version_item(self, id: bytes, passages: Passages) -> str:
         digests = (sorted(map(self.of, clue)) for clue in passages.clues())
@@ -94,8 +96,17 @@ class Digests:
 
 
 def are_other_cells(one: str, other: str) -> bool:
-    """Whether two results of `Digests.of_cells` have the same columns, but other values."""
-    return one != other and one[:DIGEST_LENGTH] == other[:DIGEST_LENGTH]
+    """Whether two results of `Digests.of_cells` differ in a column that both have.
+
+    A row lacks the columns in which its cell is empty, so two rows of one table need not share all.
+    """
+    values = dict(_cells_in(one))
+    return any(values.get(name, value) != value for name, value in _cells_in(other))
+
+
+def _cells_in(cells: str) -> Iterator[tuple[str, str]]:
+    digests = _digests_in(cells)
+    return zip(digests[::2], digests[1::2], strict=True)
 
 
 class ErasedIndex:

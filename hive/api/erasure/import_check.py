@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import chain, islice
+from os.path import splitext
 from typing import Annotated, Final, Literal, NamedTuple, NotRequired, TypedDict
 
 from hive.api.calls.arguments import Namespace
@@ -121,7 +122,9 @@ def _matches(
         metadata=entry.get("metadata", ""),
     )
     source = source_name(content) or content.source
-    strings = (content.text, content.title, content.metadata, source, *entry.get("names", ()))
+    stem = splitext(source_name(content))[0]  # ".md" is no part of an email address
+    names = (source, stem, *entry.get("names", ()))
+    strings = (content.text, content.title, content.metadata, *names)
     for index in indexes:
         for digest in index.terms_in("\0".join(strings)):
             yield {"position": position, "kind": "term", "digest": digest}

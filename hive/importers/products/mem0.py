@@ -29,6 +29,7 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
         with document.skipping(place):
             document.add_link(checked_fact(names[0], names[1], target), place)
         return
+    document.has_cells = True  # another `user_id` makes an equal text another person's memory
     document.left_out.update(f"field `{key}`" for key in _DERIVED if record.get(key))
     kept = {key: value for key, value in record.items() if key not in (*_DERIVED, "categories")}
     values, others = records.split(document, kept)

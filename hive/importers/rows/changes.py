@@ -35,6 +35,7 @@ from hive.importers.rows.planning import (
     Reason,
     Record,
     Row,
+    RowPlan,
     State,
     plan_rows,
 )
@@ -336,6 +337,8 @@ class Changes:
     def _keep_before_withheld_edits(self, change: Change) -> None:
         """The file still has such a record, so it neither ends nor is outdated."""
         plan = change.plan
+        undone = _with_undone_edits(plan)
+        plan.outdated = [record for record in plan.outdated if record not in undone]
         edits = [row for row, reason in plan.withheld if reason in _FOR_CONTENT]
         if not (edits and plan.outdated):
             return
@@ -478,6 +481,19 @@ class Changes:
             if reason is not Reason.EXPIRED and reason not in _FOR_CONTENT
             if row.identity not in erased and row.content not in ended
         ]
+
+
+def _with_undone_edits(plan: RowPlan) -> set[Record]:
+    """The edited records whose row again has the erased text with which `--again` admitted it."""
+    erased = [row for row, reason in plan.withheld if reason is Reason.ERASED]
+    rows = {(row.identity, row.erasure_mark) for row in erased}
+    paragraphs = {row.erasure_mark for row in erased if row.passages}
+    return {
+        record
+        for record in plan.outdated
+        for mark in record.admitted_marks
+        if mark in paragraphs or (record.last.identity, mark) in rows
+    }
 
 
 def _left_out(change: Change, row: Row, reason: Reason) -> Event:

@@ -21,7 +21,8 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import Final
+from itertools import chain
+from typing import Final, NamedTuple
 
 from hive.importers.model import Edits, Item
 from hive.importers.passages import split_headings
@@ -47,6 +48,7 @@ from hive.importers.rows.sketches import (
     ErasedSketches,
     Sketch,
     items_in,
+    keeps_most_cells,
     list_parts,
     passage_of,
     row_passage,
@@ -61,6 +63,14 @@ from hive.store.import_index import paragraph_digests
 _REASONS: Final = {"record": Reason.SAME_ID, "term": Reason.SUBJECT, "text": Reason.WHOLE_TEXT}
 
 
+class _Dropped(NamedTuple):
+    """A current record that its file no longer has."""
+
+    item: Item
+    record: Record
+    matches: list[Match]
+
+
 class Erasures:
     """The erased and expired entries of a namespace.
 
@@ -73,7 +83,7 @@ class Erasures:
         sources: Sources,
         scope: Scope,
         changes: Sequence[Change],
-        items_of_records: Callable[[Sequence[Record]], Iterable[Item]],
+        items_of_records: Callable[[Sequence[Record]], Mapping[Item, Record]],
         lookups: ErasedLookups,
     ) -> None:
         self._history = history
@@ -82,6 +92,7 @@ class Erasures:
         self._scope = scope
         self._changes = {change.source.id: change for change in changes}
         self._items_of_records = items_of_records
+        self._terms_by_passage: dict[str, list[Match]] = {}
         self._has_links = any(change.source.kind.has_links for change in changes)
         known = history.sources | {id: change.source for id, change in self._changes.items()}
         self._all = {id: one for id, one in known.items() if one.kind.has_links == self._has_links}
@@ -132,7 +143,7 @@ class Erasures:
         plan = change.plan
         steps = [step for step in (*plan.added, *plan.updated) if step[0].content not in known]
         entries = [self._entry(change, row) for row, _ in steps]
-        outdated: dict[Item, list[Match]] | None = None
+        outdated: list[_Dropped] | None = None
         for (row, old), matches in zip(steps, self._lookups.matches(entries), strict=True):
             matches = list(filter(self._counts, matches))
             if not matches or self._was_admitted(row, old):
@@ -143,22 +154,29 @@ class Erasures:
                 stored = self._matches_in_record(old)
             else:
                 if outdated is None:
-                    outdated = self._matches_in(self._items_of_records(plan.outdated))
-                stored = _matches_in_predecessors(change, row, outdated)
+                    outdated = self._with_matches(plan.outdated)
+                stored = _matches_in_predecessors(change, row, outdated) + self._moved_terms(row)
             allowed = {match["digest"] for match in stored}
             kinds = {match["kind"] for match in matches if match["digest"] not in allowed}
             yield from ((row, reason) for kind, reason in _REASONS.items() if kind in kinds)
 
     def _entry(self, change: Change, row: Row) -> Entry:
         value = row.value if self._has_links else change.to_store(row)
-        return entry_of(value, is_row=row.cells is not None)
+        return entry_of(value, is_row=row.cells is not None or change.document.has_cells)
 
     def _counts(self, match: Match) -> bool:
         """A record counts only if the history lacks it. Otherwise that knows its source better."""
         if match["kind"] == "record":
             return not all(prefix in self._id_prefixes for prefix in match["erased"])
         holders = match.get("holders")
-        return not holders or self._admitted_ids.issuperset(holders)
+        return not holders or all(map(self._is_admitted, holders))
+
+    def _is_admitted(self, id: str) -> bool:
+        """The history lacks the versions that somebody has written in hive since."""
+        admitted = self._admitted_ids
+        if id in admitted or not admitted:
+            return id in admitted
+        return not admitted.isdisjoint(self._lookups.version_ids(id))
 
     @cached_property
     def _id_prefixes(self) -> set[str]:
@@ -174,17 +192,38 @@ class Erasures:
         admitted = (old for old in _current(records) if passage_of(old.last) in texts)
         return {self._history.current_id(record.last.id) for record in admitted}
 
-    def _matches_in(self, stored: Iterable[Item]) -> dict[Item, list[Match]]:
-        items = list(stored)
-        return dict(zip(items, self._lookups.matches(list(map(entry_of, items))), strict=True))
+    def _with_matches(self, records: Sequence[Record]) -> list[_Dropped]:
+        """Those of these current records in which the node finds something erased."""
+        stored = self._items_of_records(records)
+        found = zip(stored.items(), self._lookups.matches(list(map(entry_of, stored))), strict=True)
+        return [_Dropped(item, record, matches) for (item, record), matches in found if matches]
+
+    def _matches_in(self, stored: Iterable[Item]) -> list[Match]:
+        return list(chain.from_iterable(self._lookups.matches(list(map(entry_of, stored)))))
+
+    def _moved_terms(self, row: Row) -> list[Match]:
+        """An entry that `--exclude` spared keeps its terms when it moves to another file."""
+        passage = row_passage(row)
+        if passage not in self._terms_by_passage:
+            dropped = self._items_of_records(self._dropped.get(passage, []))
+            self._terms_by_passage[passage] = _terms(self._matches_in(dropped))
+        return self._terms_by_passage[passage]
+
+    @cached_property
+    def _dropped(self) -> dict[str, list[Record]]:
+        """The current records that the files of this import no longer have, by `passage_of`."""
+        records = defaultdict(list)
+        for change in self._changes.values():
+            for record in change.plan.outdated:
+                records[passage_of(record.last)].append(record)
+        return records
 
     def _matches_in_record(self, record: Record) -> list[Match]:
         """A row that `--exclude` spared may leave its file and return. An erased text may not."""
         if record.state is State.CURRENT:
-            found = self._matches_in(self._items_of_records([record]))
-            return [match for matches in found.values() for match in matches]
-        found = self._matches_in(self._lookups.versions(self._history.current_id(record.last.id)))
-        return [match for matches in found.values() for match in matches if match["kind"] == "term"]
+            return self._matches_in(self._items_of_records([record]))
+        versions = self._lookups.versions(self._history.current_id(record.last.id))
+        return _terms(self._matches_in(versions))
 
     def _by_own_records(self, change: Change) -> Iterator[tuple[Row, Reason]]:
         records = self._history.records(change.source.id)
@@ -505,16 +544,29 @@ def _left_out(record: Record) -> list[Event]:
     return [event] if event.action == Action.LEFT_OUT and event.erasure_mark != NO_MARK else []
 
 
-def _matches_in_predecessors(
-    change: Change, row: Row, outdated: Mapping[Item, list[Match]]
-) -> list[Match]:
+def _terms(matches: Iterable[Match]) -> list[Match]:
+    return [match for match in matches if match["kind"] == "term"]
+
+
+def _matches_in_predecessors(change: Change, row: Row, outdated: Sequence[_Dropped]) -> list[Match]:
     """The matches in what a new row may be an edit of, among all that its file has dropped."""
-    items = [item for item, matches in outdated.items() if matches]
+
+    def edited() -> set[Item]:
+        items = [old.item for old in outdated]
+        return {old for old, _ in find_edits(items, [row.item], Edits.DOCUMENT)}
+
     if row.has_id:  # with `--keep-old`, an edit is a new record
         key = change.source.key
-        items = [item for item in items if stored_row(item, key).identity == row.identity]
+        outdated = [old for old in outdated if stored_row(old.item, key).identity == row.identity]
     elif change.is_note:
-        edited = {old for old, _ in find_edits(items, [row.item], Edits.DOCUMENT)}
+        similar = edited()
         text = split_headings(row.item)[1]
-        items = [item for item in items if item in edited or split_headings(item)[1] == text]
-    return [match for item in items for match in outdated[item]]
+        outdated = [
+            old for old in outdated if old.item in similar or split_headings(old.item)[1] == text
+        ]
+    elif row.cells:
+        similar = edited()
+        outdated = [
+            old for old in outdated if old.item in similar or keeps_most_cells(row, old.record.last)
+        ]
+    return [match for old in outdated for match in old.matches]

@@ -10,7 +10,7 @@ from hive.errors import ConfigError
 from hive.graph.model import Fact
 from hive.importers.model import BATCH_BYTES_MAX, Caller, Item
 from hive.importers.rows.history import chunks, is_unknown_operation
-from hive.importers.stored import recent_versions
+from hive.importers.stored import recent_versions, version_ids
 from hive.importers.target import Target
 
 BATCH_COUNT: Final = 256
@@ -38,6 +38,7 @@ class ErasedLookups:
     def __init__(self, client: Caller, target: Target) -> None:
         self._client = client
         self._place = {"namespace": target.namespace, "agent": target.author}
+        self._version_ids: dict[str, list[str]] = {}
         self.warnings: list[str] = []
 
     @cached_property
@@ -64,6 +65,11 @@ class ErasedLookups:
 
     def versions(self, id: str) -> list[Item]:
         return recent_versions(self._client, id)
+
+    def version_ids(self, id: str) -> list[str]:
+        if id not in self._version_ids:
+            self._version_ids[id] = version_ids(self._client, id)
+        return self._version_ids[id]
 
     def unrecorded(self, ids: Sequence[str]) -> set[str]:
         """The erased versions without digests, such as those that release 0.12 forgot."""

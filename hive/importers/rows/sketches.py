@@ -187,6 +187,10 @@ class ErasedSketches:
         return _Index((event.sketch, event) for event in current)
 
 
+def keeps_most_cells(row: Row, old: Event) -> bool:
+    return Sketch.parse(old.sketch).closeness(Sketch.parse(_cell_sketch(row))) > 0
+
+
 def later_rows(dropped: Sequence[Record], rows: Sequence[Row]) -> Iterator[tuple[Row, Record]]:
     """For each dropped row without an id: the only closest row, if it has the same main cell."""
     without_id = [record for record in dropped if record.last.sketch.startswith(CELLS)]

@@ -204,10 +204,9 @@ class Passages:
         return {name.lower(): _words(_fold(value)) for name, value in self._values.items()}
 
     @cached_property
-    def cells(self) -> tuple[str, str]:
-        """The names of its metadata, and their values, without the id."""
-        names = sorted(name for name in self.fields if name not in _ID_NAMES)
-        return "\n".join(names), "\n".join(self.fields[name] for name in names)
+    def cells(self) -> dict[str, str]:
+        """Its `fields` without the id, sorted by name."""
+        return {name: self.fields[name] for name in sorted(self.fields) if name not in _ID_NAMES}
 
     @cached_property
     def _in_metadata(self) -> list[str]:
@@ -240,7 +239,7 @@ class Passages:
         name = source_name(self.content)
         ids = (self._values[field] for field in self._values if field.lower() in _ID_NAMES)
         id = next(ids, "")
-        return ["\0".join((RECORD, name, id, self.cells[0]))] if name and id else []
+        return ["\0".join((RECORD, name, id, "\n".join(self.cells)))] if name and id else []
 
     def text_clues(self) -> list[frozenset[str]]:
         if not self.own:

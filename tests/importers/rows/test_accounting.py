@@ -122,8 +122,19 @@ class Oracle:
         if ends_missing:
             self.space.end_missing(report)
             stated = Counter(text for texts in self.synced.values() for text in texts.values())
+            stated += self.kept_for_withheld_edits(stated)
             assert not self.current() - stated, "outdated or doubled, and not reported"
         return withheld
+
+    def kept_for_withheld_edits(self, stated):
+        """The memories that were admitted with an erased text, to which their file has returned."""
+        undone = self.erased.intersection(stated)
+        return Counter(
+            text
+            for memory in self.space.memories()
+            if (text := self.edited.get(memory["text"], memory["text"])) not in stated
+            if contained(undone, [self.versions(memory["id"])[-1]["text"]])
+        )
 
     def versions(self, id):
         return self.space.client.history(id)["memories"]

@@ -295,6 +295,82 @@ def test_a_withheld_edit_leaves_its_stored_version(space, name, content, options
     assert (report["removed"], report["outdated"], space.texts()) == (0, 0, before)
 
 
+@pytest.mark.parametrize(
+    ("name", "content"),
+    [
+        ("a.csv", "id,text\n1,The pump in hall two leaks at night{}\n"),
+        ("a.md", "The pump in hall two leaks at night{}"),
+    ],
+    ids=["id", "paragraph"],
+)
+def test_an_admitted_entry_stays_when_its_edit_is_undone(space, name, content):
+    space.load(name, content.format(""), *SYNC)
+    space.client.forget(ids_with(space, "pump"))
+    space.load(name, None, *SYNC, "--again")
+    assert space.load(name, content.format(" again"), *SYNC)["updated"] == 1
+    report = space.load(name, content.format(""), *SYNC)
+    assert (report["forgotten"], report["removed"]) == (1, 0)
+    assert space.texts() == ["The pump in hall two leaks at night again"]
+
+
+def test_an_admitted_memory_exempts_nothing_after_an_edit_in_hive(space):
+    space.load("a.md", PREFERENCE)
+    space.client.forget(ids_with(space, "seat"))
+    space.load("a.md", None, "--again")
+    space.client.call("update", id=ids_with(space, "seat")[0], text=f"{PREFERENCE} Checked.")
+    assert space.load("b.md", f"Hello. {PREFERENCE}")["withheld_reasons"] == [Reason.WHOLE_TEXT]
+
+
+@pytest.mark.parametrize("cells", [("", "Tom"), ("Tom", "")], ids=["erased", "new"])
+def test_another_customers_ticket_arrives_although_one_has_an_empty_cell(space, cells):
+    erased, new = (ticket(at, "Thanks") | {"agent": agent} for at, agent in enumerate(cells))
+    space.load("tickets.csv", table([erased]), *SYNC)
+    space.client.forget(ids_with(space, "c0@"))
+    space.load("tickets.csv", table([erased | {"id": 9}, new]), *SYNC)
+    assert [memory["metadata"]["email"] for memory in space.memories()] == ["c1@example.org"]
+
+
+def test_an_equal_memory_of_another_user_arrives_from_mem0(space):
+    def export(**users):
+        return [{"id": id, "memory": PREFERENCE, "user_id": user} for id, user in users.items()]
+
+    space.load("mem0.json", export(a="ann"))
+    space.client.forget(ids_with(space, "seat"))
+    space.load("mem0.json", export(b="bob", c="ann"))
+    assert [memory["metadata"]["user_id"] for memory in space.memories()] == ["bob"]
+
+
+@pytest.mark.parametrize("target", ["a", "z"])
+@pytest.mark.parametrize(
+    ("suffix", "head"), [("md", "# Suppliers\n\n"), ("csv", "id,text\n")], ids=["note", "table"]
+)
+def test_an_excluded_namesake_may_move_to_another_file(space, suffix, head, target):
+    spared = "7,Quirin Zapf of Bell Ltd supplies our pumps."
+    write(f"notes/m.{suffix}", f"{head}{spared}\n\n8,Quirin Zapf ordered a hose.\n\n9,Belts\n")
+    space.load("notes", None, *SYNC)
+    erase_subject(space, "Quirin Zapf", "--exclude", *ids_with(space, "pumps"))
+    write(f"notes/m.{suffix}", f"{head}9,Belts\n")
+    write(f"notes/{target}.{suffix}", f"{head}{spared}\n\n1,Ring Quirin Zapf.\n")
+    assert space.load("notes", None, *SYNC)["withheld_reasons"] == [Reason.SUBJECT]
+    assert len(ids_with(space, "Zapf")) == len(ids_with(space, "pumps")) == 1
+
+
+def test_the_edit_of_a_namesake_without_an_id_admits_no_other_row(space):
+    head = "plan,name,email,city\n"
+    space.load("a.csv", f"{head}Basic,Quirin Zapf,q@bell.example,Wien\n", *SYNC)
+    erase_subject(space, "Quirin Zapf", "--exclude", *ids_with(space, "Wien"))
+    rows = "Gold,Quirin Zapf,q@bell.example,Wien\nTrial,Quirin Zapf,zapf@example.org,Rom\n"
+    assert withheld(space.load("a.csv", head + rows, *SYNC)) == {"a.csv:3": Reason.SUBJECT}
+
+
+def test_a_file_that_is_named_after_an_erased_address_stays_out(space):
+    erase_subject(space, "ann@example.org")
+    write("notes/ann@example.org.md", "Has moved to Rome.")
+    write("notes/ann@example.org.uk.md", "Has moved to Leeds.")
+    space.load("notes")
+    assert space.texts() == ["Has moved to Leeds."]
+
+
 class Shop:
     """Three sources of two homes. The second never gets the people whom the first erases."""
 
