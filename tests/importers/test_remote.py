@@ -171,3 +171,17 @@ def test_an_agent_is_told_of_no_copy_that_it_may_not_read(served, monkeypatch):
     with connect(served.url, token=token) as agent:
         done = agent.forget([agent.remember(text, namespace="home/present")["id"]])
     assert [copy["id"] for copy in done["copies"]] == [readable]
+
+
+def test_an_agent_cannot_confirm_a_text_that_was_erased_where_it_may_not_read(served, monkeypatch):
+    text = "Ann Weller is treated for asthma."
+    project = ["home/before", "home/now"]
+    monkeypatch.setattr("hive.api.erasure.import_check.project_counterparts", lambda *_: project)
+    grant = {"prefix": "home/now", "actions": ["recall", "remember"]}
+    served.operator.agent_issue(name="guesser", capabilities=[grant])
+    served.operator.forget([served.operator.remember(text, namespace="home/before")["id"]])
+    token = served.operator.call("token_create", agent="guesser")["token"]
+    question = {"namespace": "home/now", "entries": [{"text": text}]}
+    assert served.operator.call("import_erased", **question)["matches"]
+    with connect(served.url, token=token) as agent:
+        assert agent.call("import_erased", **question)["matches"] == []
