@@ -6,43 +6,44 @@ Nearly all of a history is its *rows*: the `events` and `ids` entries. The other
 Whether an agent's entry counts depends on that agent's other entries. So a namespace is indexed
 only up to the first block that an agent has added, and an import then reads all of it.
 
-The index is in memory, and takes eight bytes for each digest. Offsets are those of `ImportLog`.
+The index is a temporary SQLite database, so the sources that are gone take no memory beyond its
+cache. Its file has no name, and holds no text. Offsets are those of `ImportLog`.
 """
 
 from __future__ import annotations
 
 import json
-from array import array
-from bisect import bisect_left, insort
+import sqlite3
+import tempfile
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Final
 from zlib import crc32
 
 from hive.store.erased_passages import is_erasure_block
 from hive.store.import_log import EVENTS, IDS, ImportLog, ImportLogEntry, entries_in
 
-BUCKET_COUNT: Final = 4_096
-_SOURCE_BITS: Final = 32
+_SCHEMA: Final = """
+PRAGMA journal_mode = OFF;
+CREATE TABLE outline (space INT, offset INT, PRIMARY KEY (space, offset)) WITHOUT ROWID;
+CREATE TABLE sources (number INTEGER PRIMARY KEY, space INT, id TEXT, UNIQUE (space, id));
+CREATE TABLE batches (source INT, id TEXT, PRIMARY KEY (source, id)) WITHOUT ROWID;
+CREATE TABLE blocks (
+    space INT, batch TEXT, offset INT, PRIMARY KEY (space, batch, offset)) WITHOUT ROWID;
+CREATE TABLE checksums (checksum INT, source INT, PRIMARY KEY (checksum, source)) WITHOUT ROWID;
+"""
 
 
 class NamespaceIndex:
-    def __init__(self) -> None:
+    def __init__(self, db: sqlite3.Connection, space: int) -> None:
+        """`space` is the namespace's number in the database."""
         self.agents_from: int | None = None
         """The offset of the first block that an agent has added."""
-        self._outline: list[int] = []
-        self._batches: dict[str, list[str]] = defaultdict(list)
-        """By source."""
-        self._offsets: dict[str, list[int]] = defaultdict(list)
-        """Of the rows, by batch."""
+        self._db = db
+        self._space = space
         self._incomplete: dict[str, dict[str, int]] = defaultdict(dict)
         """By entry, its blocks so far with their offsets."""
-        self._numbers: dict[str, int] = {}
-        """Of the sources."""
-        self._buckets: dict[int, array[int]] = defaultdict(partial(array, "Q"))
-        """Each value is a digest's checksum, followed by the number of a source that has it."""
 
     def add(self, content: str, offset: int) -> None:
         if self.agents_from is not None:
@@ -62,39 +63,50 @@ class NamespaceIndex:
             kind, *values = json.loads(entry.json_text)
             if kind == EVENTS:
                 source, _, lines = values
-                self._batches[source].append(entry.id)
-                self._offsets[entry.id] += offsets
-                self._add_digests(source, lines)
+                self._add_blocks(entry.id, offsets)
+                self._add_batch(str(source), entry.id, lines)
             elif kind == IDS:
-                self._offsets[values[0]] += offsets
+                self._add_blocks(str(values[0]), offsets)
             else:
-                for offset in offsets:
-                    insort(self._outline, offset)
+                rows = [(self._space, offset) for offset in offsets]
+                self._db.executemany("INSERT OR IGNORE INTO outline VALUES (?, ?)", rows)
 
-    def _add_digests(self, source: str, lines: Iterable[object]) -> None:
-        number = self._numbers.setdefault(source, len(self._numbers))
+    def _add_blocks(self, batch: str, offsets: Sequence[int]) -> None:
+        rows = [(self._space, batch, offset) for offset in offsets]
+        self._db.executemany("INSERT OR IGNORE INTO blocks VALUES (?, ?, ?)", rows)
+
+    def _add_batch(self, source: str, batch: str, lines: Iterable[object]) -> None:
+        execute, key = self._db.execute, (self._space, source)
+        execute("INSERT OR IGNORE INTO sources (space, id) VALUES (?, ?)", key)
+        (number,) = execute("SELECT number FROM sources WHERE space = ? AND id = ?", key).fetchone()
+        execute("INSERT OR IGNORE INTO batches VALUES (?, ?)", (number, batch))
         digests = {digest for line in lines for digest in event_digests(str(line))}
-        for checksum in map(_checksum, digests):
-            self._buckets[checksum % BUCKET_COUNT].append(checksum << _SOURCE_BITS | number)
+        sql = "INSERT OR IGNORE INTO checksums SELECT value, ? FROM json_each(?)"
+        execute(sql, (number, _checksums(digests)))
 
     def outline(self, start: int) -> list[int]:
         """The ascending offsets from `start` on."""
-        return self._outline[bisect_left(self._outline, start) :]
+        sql = "SELECT offset FROM outline WHERE space = ? AND offset >= ? ORDER BY offset"
+        return [offset for (offset,) in self._db.execute(sql, (self._space, start))]
 
     def rows(self, sources: Iterable[str], start: int, end: int) -> list[int]:
         """The ascending offsets from `start` until before `end`."""
-        batches = (batch for source in sources for batch in self._batches.get(source, ()))
-        return sorted({at for batch in batches for at in self._offsets[batch] if start <= at < end})
+        sql = """SELECT DISTINCT blocks.offset FROM json_each(?) wanted
+            CROSS JOIN sources ON sources.space = ? AND sources.id = wanted.value
+            CROSS JOIN batches ON batches.source = sources.number
+            CROSS JOIN blocks ON blocks.space = sources.space AND blocks.batch = batches.id
+            WHERE blocks.offset >= ? AND blocks.offset < ?"""
+        found = self._db.execute(sql, (json.dumps(list(sources)), self._space, start, end))
+        return sorted(offset for (offset,) in found)
 
     def sources_with(self, digests: Iterable[str]) -> list[str]:
         """Those with an event that has one of these `event_digests`, and rarely a few more."""
-        numbers = {
-            value % (1 << _SOURCE_BITS)
-            for checksum in map(_checksum, digests)
-            for value in self._buckets.get(checksum % BUCKET_COUNT, ())
-            if value >> _SOURCE_BITS == checksum
-        }
-        return [source for source, number in self._numbers.items() if number in numbers]
+        sql = """SELECT DISTINCT sources.number, sources.id FROM json_each(?) wanted
+            CROSS JOIN checksums ON checksums.checksum = wanted.value
+            CROSS JOIN sources ON sources.number = checksums.source
+            WHERE sources.space = ?"""
+        found = self._db.execute(sql, (_checksums(digests), self._space))
+        return [source for _, source in sorted(found)]
 
 
 class ImportIndex:
@@ -102,21 +114,61 @@ class ImportIndex:
 
     def __init__(self, log: ImportLog) -> None:
         self._log = log
-        self._namespaces: dict[str, NamespaceIndex] = defaultdict(NamespaceIndex)
+        self._db: sqlite3.Connection | None = None
+        self._namespaces: dict[str, NamespaceIndex] = {}
         self.end = 0
         """The offset after the last block that it has read."""
 
     def of(self, namespace: str, gaps: Mapping[int, int] | None = None) -> NamespaceIndex:
         """It first reads what was appended to the file, without the runs of erasures in `gaps`."""
         if self.end > self._log.size_bytes():  # the file was replaced
-            self._namespaces.clear()
-            self.end = 0
+            self._discard()
+        db = self._db = self._db or _temporary_database()
+        try:
+            with db:
+                self._read_new_blocks(db, gaps or {})
+        except sqlite3.Error as error:
+            self._discard()
+            raise OSError(f"the temporary index of the import history: {error}") from None
+        except OSError:
+            self._discard()
+            raise
+        return self._namespaces.get(namespace) or NamespaceIndex(db, -1)
+
+    def _read_new_blocks(self, db: sqlite3.Connection, gaps: Mapping[int, int]) -> None:
         for block, end in self._log.read(self.end, gaps=gaps):
             if not is_erasure_block(block.content):
-                offset = gaps.get(self.end, self.end) if gaps else self.end
-                self._namespaces[block.namespace].add(block.content, offset)
+                if block.namespace not in self._namespaces:
+                    self._namespaces[block.namespace] = NamespaceIndex(db, len(self._namespaces))
+                self._namespaces[block.namespace].add(block.content, gaps.get(self.end, self.end))
             self.end = end
-        return self._namespaces.get(namespace) or NamespaceIndex()
+
+    def _discard(self) -> None:
+        """The next use builds the index again."""
+        if self._db:
+            self._db.close()
+        self._db = None
+        self._namespaces.clear()
+        self.end = 0
+
+
+class _Connection(sqlite3.Connection):
+    """Closes when its last user has gone. It has nothing to save."""
+
+    def __del__(self) -> None:
+        self.close()
+
+
+def _temporary_database() -> sqlite3.Connection:
+    """SQLite creates its file only when the cache is full."""
+    try:
+        tempfile.gettempdir()
+        name = ""
+    except FileNotFoundError:  # as in a container with a read-only root
+        name = ":memory:"
+    db = sqlite3.connect(name, check_same_thread=False, factory=_Connection)
+    db.executescript(_SCHEMA)
+    return db
 
 
 def event_digests(line: str) -> list[str]:
@@ -133,5 +185,6 @@ def paragraph_digests(sketch: str) -> list[str]:
     return [*parts.partition(";")[0].split(","), *items]
 
 
-def _checksum(digest: str) -> int:
-    return crc32(digest.encode("utf-8", "replace"))
+def _checksums(digests: Iterable[str]) -> str:
+    """As a sorted JSON array."""
+    return json.dumps(sorted(crc32(digest.encode("utf-8", "replace")) for digest in digests))
