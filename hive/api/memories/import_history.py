@@ -146,7 +146,8 @@ async def import_history(
     """Read a namespace's import history, without the digests that `import_erased` looks up."""
     name = readable_namespace(call, namespace)
     call.disclose(name)
-    if not cursor:
+    is_first_page = not cursor
+    if is_first_page:
         await _await_other_imports(call)
     node = call.node
     key = await call.shared.cursors.key(node, "import-history", call.agent, name)
@@ -175,7 +176,7 @@ async def import_history(
         "denied": [right for right, bit in _EDIT_RIGHTS.items() if not call.allows(bit, name)],
         "is_home_agent": call.caller.is_operator
         and call.node.settings.agent in (call.chain.name, call.agent.hex()),
-        "has_other_writers": not cursor and _has_other_writers(call, name),
+        "has_other_writers": is_first_page and _has_other_writers(call, name),
         "federation": call.node.federation.hex(),
         "regions": list(call.node.access.rules.regions(name)),
     }
