@@ -8,6 +8,7 @@ from typing import Final
 
 import trio
 
+from hive.errors import HiveError
 from hive.federation.file import current_orgs, holds_root
 from hive.node.home import ISSUER, ORG
 from hive.node.monitoring.federation.thefts import (
@@ -54,10 +55,17 @@ def _partners_to_check(node: Node) -> list[bytes]:
     """A partner's theft matters if it is a root holder, or if this node can expel it."""
     if node.trust.root is None or node.trust.own_exits():
         return []
-    may_expel = holds_root(node.trust, node.keyring)
+    may_expel = _can_sign_root(node)
     holders = {key.holder for key in node.trust.root.record.keys}
     orgs = (org.record for org in current_orgs(node.trust) if org.record.inception != node.own.org)
     return [org.inception for org in orgs if may_expel or org.name in holders]
+
+
+def _can_sign_root(node: Node) -> bool:
+    try:
+        return holds_root(node.trust, node.keyring)
+    except HiveError:  # the check of custody reports a key that cannot be read
+        return False
 
 
 def _org_findings(node: Node, stolen: StolenNode) -> Iterator[Finding]:
@@ -72,7 +80,7 @@ def _org_findings(node: Node, stolen: StolenNode) -> Iterator[Finding]:
 
     if stolen_root(trust, stolen):
         yield finding(Code.ROOT_KEY_STOLEN)
-    if (is_own or holds_root(trust, node.keyring)) and has_valid_org_key(trust, stolen):
+    if (is_own or _can_sign_root(node)) and has_valid_org_key(trust, stolen):
         yield finding(Code.ORG_KEY_STOLEN)
     if is_own and has_valid_issuer_key(trust, stolen):
         yield finding(Code.ISSUER_KEY_STOLEN)
