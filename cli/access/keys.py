@@ -8,12 +8,9 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from hive.custody.backup_record import in_backup_order, record_backup
 from hive.custody.folder import is_keyring
 from hive.errors import HiveError, StateError, StoreError
 from hive.node.git_ignore import hide_from_git
-from hive.node.home import AGENT_PREFIX, ISSUER, ORG, Home
-from hive.node.identity.recovered_keys import rotation_warnings, rotations_since_backup
 from hive.node.ownership import require_owner
 
 from ..common.backups import BACKUP_FD
@@ -148,6 +145,8 @@ def backup(
     The key `seeds` covers all agents with derived keys, including those issued later. Use --only to
     select keys, for example to run an agent on a second machine.
     """
+    from hive.custody.backup_record import in_backup_order
+
     keyring = _opened(session, directory)
     secret = session.secret(backup_passphrase_fd, "Backup passphrase", is_new=True)
     wanted = only or in_backup_order(keyring.names(), "" if directory else _default_key(session))
@@ -167,6 +166,8 @@ def backup(
 
 def _default_key(session: Session) -> str:
     """The name of the default agent's key. Damaged settings must not prevent a key backup."""
+    from hive.node.home import AGENT_PREFIX, Home
+
     try:
         return AGENT_PREFIX + Home(session.home).settings().agent
     except HiveError:
@@ -176,6 +177,8 @@ def _default_key(session: Session) -> str:
 def _record_backup(
     session: Session, directory: Path | None, keyring: FileKeyring, names: Sequence[str]
 ) -> None:
+    from hive.custody.backup_record import record_backup
+
     try:
         record_backup(directory or session.home / "keys", keyring, names)
     except StoreError as error:
@@ -184,6 +187,8 @@ def _record_backup(
 
 def _missing_key_warnings(session: Session, names: Sequence[str]) -> list[str]:
     """Only a running node can ask the others. Opening a restored store would change its keys."""
+    from hive.node.home import ISSUER, ORG
+
     if session.is_node_running():
         try:
             found = session.call_node("keys", SURVEY_WAIT_S, with_missing=True)
@@ -198,6 +203,7 @@ def _missing_key_warnings(session: Session, names: Sequence[str]) -> list[str]:
 def _derived(session: Session, keyring: FileKeyring, names: Sequence[str]) -> list[KeySeries]:
     """The derived agent keys among these names, without the seeds that they come from."""
     from hive.custody.keyfile import KeySeries
+    from hive.node.home import AGENT_PREFIX
     from hive.trust.crypto.keys import ED25519
 
     derived, found = keyring.derived(), []
@@ -240,6 +246,8 @@ def recover(
     fetches the agent's record from the issuer. A backup stops working after two key rotations, so
     make a new one after each.
     """
+    from hive.node.identity.recovered_keys import rotation_warnings
+
     secret = session.secret(backup_passphrase_fd, "Backup passphrase")
     with rolled_back(directory or session.home / "keys"):
         keyring = _opened(session, directory, is_made=True)
@@ -263,6 +271,9 @@ def _rotations_since(
 
     If the home has no store yet, `hive restore` and `hive repair` report that instead.
     """
+    from hive.node.home import Home
+    from hive.node.identity.recovered_keys import rotations_since_backup
+
     home = Home(session.home)
     if not (names and home.exists and home.store.exists()):
         return {}

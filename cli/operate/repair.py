@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from hive.errors import DamagedMetadata, StateError, StoreError
-from hive.node.home import Home
-from hive.node.identity.rebuild import Loss, Rebuilder
-from hive.node.identity.recovered_keys import rotation_warnings, rotations_since_backup
-from hive.store.backups.backup import opened_backup
 
 from ..common.backups import BACKUP_FD, plain_backup
 from ..common.command import command
@@ -21,6 +17,10 @@ from ..common.inputs import ADDRESS, SEED, WholeSeconds
 from ..common.output import counted, entries, unbroken
 from ..common.session import Session
 
+if TYPE_CHECKING:
+    from hive.node.home import Home
+    from hive.node.identity.rebuild import Loss, Rebuilder
+
 REBUILD_COUNT_MAX: Final = 8
 """Each start can reveal one more damaged metadata entry."""
 UNREPAIRED_HINT: Final = (
@@ -28,12 +28,13 @@ UNREPAIRED_HINT: Final = (
     "--from BACKUP`; `hive forget ID` gives up a memory whose text is lost, and `hive backup "
     "--allow-damage` saves the store as it is"
 )
-_LOST_AGENT_STEPS: Final = {
-    Loss.UNRECORDED: "`hive agent issue {}` with its former --allow options: no peer had its "
-    "record",
-    Loss.MAYBE_REVOKED: "if you still need {}, issue an agent under another name: no peer had its "
-    "record, and it may have been revoked",
-}
+REISSUE_STEP: Final = (
+    "`hive agent issue {}` with its former --allow options: no peer had its record"
+)
+REPLACE_STEP: Final = (
+    "if you still need {}, issue an agent under another name: no peer had its record, and it may "
+    "have been revoked"
+)
 
 
 @command("repair", example="hive repair --from /backups/hive-monday")
@@ -148,6 +149,10 @@ def _repair_stopped(
 ) -> dict[str, Any]:
     from hive.client.client import Client
     from hive.client.embedded import Embedded
+    from hive.node.home import Home
+    from hive.node.identity.rebuild import Loss, Rebuilder
+    from hive.node.identity.recovered_keys import rotation_warnings, rotations_since_backup
+    from hive.store.backups.backup import opened_backup
 
     home = Home(session.home)
     if not home.keys.exists():
@@ -189,7 +194,7 @@ def _repair_stopped(
         steps.append("start the node with the issuer key, so that this node gets a new identity")
     else:  # also without a rebuild: an interrupted run may have done that
         steps += [
-            _LOST_AGENT_STEPS[loss].format(name)
+            (REISSUE_STEP if loss is Loss.UNRECORDED else REPLACE_STEP).format(name)
             for name, loss in lost.items()
             if loss is not Loss.REVOKED
         ]
@@ -203,6 +208,8 @@ def _repair_stopped(
 
 
 def _settings_step(home: Home, lost: Mapping[str, Loss]) -> str:
+    from hive.node.identity.rebuild import Loss
+
     settings = home.settings()
     if not settings.agent or lost.get(settings.agent) is Loss.REVOKED:
         return f"set `agent` in {home.config_file} to the valid agent that commands should act as"

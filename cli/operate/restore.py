@@ -13,9 +13,6 @@ import click
 
 from hive.custody.folder import is_keyring
 from hive.errors import HiveError, StateError
-from hive.node.home import NODE, Home
-from hive.node.identity.recovered_keys import rotation_warnings, rotations_since_backup
-from hive.store.backups.backup import opened_backup
 
 from ..common.backups import BACKUP_FD, plain_backup, staging
 from ..common.command import command
@@ -90,6 +87,10 @@ def restore(
 
 def _key_warnings(session: Session) -> list[str]:
     """Names the keys that the restored records have outdated. The node gets a new key anyway."""
+    from hive.node.home import NODE, Home
+    from hive.node.identity.recovered_keys import rotation_warnings, rotations_since_backup
+    from hive.store.backups.backup import opened_backup
+
     home = Home(session.home)
     if not (home.exists and is_keyring(home.keys)):  # `hive keys recover` reports them
         return []
@@ -103,6 +104,7 @@ def _key_warnings(session: Session) -> list[str]:
 
 
 def _try_backup(session: Session, backup: Path, allow_damage: bool, descriptor: int | None) -> None:
+    from hive.node.home import Home
     from hive.node.monitoring.backup_trial import try_backup
 
     home = Home(session.home)
