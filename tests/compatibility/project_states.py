@@ -28,6 +28,7 @@ import pytest
 from hive.client.client import connect
 from hive.errors import NotFound
 from hive.node import config
+from hive.node.home import Home
 from hive.testbed.loopback import free_addresses
 from tests.compatibility import walkthrough
 from tests.compatibility.release import (
@@ -59,8 +60,11 @@ def in_clone(folder, person, project, line):
 
 
 def texts(home):
+    """Includes the records about projects, which releases up to 0.12 listed with the memories."""
     with connect(home) as client:
-        return {memory["id"]: memory["text"] for memory in client.memories()}
+        records = f"{Home(Path(home)).settings().namespace}/hive.projects"
+        listed = [*client.memories(), *client.memories(prefix=records)]
+        return {memory["id"]: memory["text"] for memory in listed}
 
 
 @contextmanager

@@ -163,18 +163,18 @@ class CallScope:
 
         They have every namespace that is not hidden, and leave out other scopes and projects.
         """
-        skipped = [name for name in (self.base, self.excluded) if name]
+        omitted = [name for name in (self.base, self.excluded) if name]
         trees = [self.name] if self.base else []
         singles = list(prefixes_of(self.name)) if self.base else []
         if project := self.project:
-            skipped.append(project.personal)
+            omitted.append(project.personal)
             trees += project.read_namespaces
             singles += project.single_namespaces
         if any(covers_namespace(tree, prefix) for tree in trees):
             return [(prefix, ())]
         found: list[tuple[str, Sequence[str]]] = []
         if not (project and project.is_exclusive):
-            found.append((prefix, skipped))
+            found.append((prefix, omitted))
         found += [(name, [name]) for name in singles if name and covers_namespace(prefix, name)]
         return found + [(tree, ()) for tree in trees if covers_namespace(prefix, tree)]
 
@@ -429,10 +429,10 @@ class Call:
         if prefix:
             require_namespace(prefix)
 
-        def stored(tree: str, count: int | None, skipped: Sequence[str]) -> tuple[str, ...]:
-            if not skipped:
+        def stored(tree: str, count: int | None, omitted: Sequence[str]) -> tuple[str, ...]:
+            if not omitted:
                 return self.node.store.namespaces(tree, "", count)
-            return tuple(islice(namespaces_under(self.node.store, [tree], skipped=skipped), count))
+            return tuple(islice(namespaces_under(self.node.store, [tree], omitted=omitted), count))
 
         return self._in_scope(stored, prefix or "", count_max)
 
@@ -441,9 +441,9 @@ class Call:
         if prefix:
             require_namespace(prefix)
 
-        def readable(tree: str, count: int | None, skipped: Sequence[str]) -> tuple[str, ...]:
+        def readable(tree: str, count: int | None, omitted: Sequence[str]) -> tuple[str, ...]:
             records, chain = self.node.records, self.agent_chain
-            return records.readable_namespaces(chain, tree, self.now_ms, count, skipped)
+            return records.readable_namespaces(chain, tree, self.now_ms, count, omitted)
 
         found = self._in_scope(readable, prefix, count_max, self._further_limit())
         self.granted.update(found)
@@ -477,10 +477,10 @@ class Call:
         if not (scope.has_hidden_namespaces or accepts):
             return listed(prefix, count_max, ())
         found: set[str] = set()
-        for tree, skipped in scope.branches(prefix):
+        for tree, omitted in scope.branches(prefix):
             count = count_max
             while True:
-                names = listed(tree, count, skipped)
+                names = listed(tree, count, omitted)
                 kept = [name for name in filter(accepts, names) if not scope.hides(name)]
                 if not (count and count_max) or len(names) < count or len(kept) >= count_max:
                     break

@@ -280,7 +280,7 @@ class Passages:
         passages = _without_brief(in_text | self._title | self._metadata)
         if not (self.is_short or self._is_row):
             passages |= in_text
-        return {*self.whole_marks, *_marked(PASSAGE, passages)}
+        return set(self.whole_marks).union(_marked(PASSAGE, passages))
 
     def has_text_of(self, other: Passages) -> bool:
         """Whether each passage of another version is in this one, however short that is."""

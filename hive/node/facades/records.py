@@ -38,10 +38,10 @@ class Records:
         prefix: str,
         now_ms: int,
         count_max: int | None,
-        skipped: Sequence[str] = (),
+        omitted: Sequence[str] = (),
     ) -> tuple[str, ...]:
         """The stored namespaces at or below a prefix that the agent may read, sorted."""
-        return readable_namespaces(self._core, agent, prefix, now_ms, count_max, skipped)
+        return readable_namespaces(self._core, agent, prefix, now_ms, count_max, omitted)
 
     def live_chain(self, record: RecordId, now: Now | None = None) -> Chain | None:
         """The trust chain of a record that is valid here and not revoked."""

@@ -30,7 +30,7 @@ FINISH_S: Final = 15
 POLL_S: Final = 0.05
 
 CAUSE: Final = "This node is being retired."
-REMEDY: Final = "Use another node. If `hive retire` was interrupted, this ends within a minute."
+REMEDY: Final = "Use another node. If the retirement was interrupted, this ends within a minute."
 _REFUSAL: Final = Refusal(replace(WRITER_NOT_VALID, cause=CAUSE, remedy=REMEDY), "it is draining")
 
 

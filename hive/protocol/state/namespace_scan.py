@@ -16,22 +16,22 @@ _LAST_CHARACTER: Final = "\x7f"
 
 
 def namespaces_under(
-    reader: StoreReader, prefixes: Iterable[str], after: str = "", skipped: Sequence[str] = ()
+    reader: StoreReader, prefixes: Iterable[str], after: str = "", omitted: Sequence[str] = ()
 ) -> Iterator[str]:
     """The namespaces at or below any of the prefixes and after a name, sorted and each once.
 
-    It jumps over everything below the `skipped` names.
+    It jumps over everything below the `omitted` names.
     """
     wanted = dict.fromkeys(prefixes)
     if "" in wanted or len(wanted) == 1:
-        return _pages(reader, min(wanted), after, skipped)
+        return _pages(reader, min(wanted), after, omitted)
     tops = (each for each in wanted if not any(up in wanted for up in prefixes_of(each)[1:]))
-    return iter(heapq.merge(*(_pages(reader, prefix, after, skipped) for prefix in tops)))
+    return iter(heapq.merge(*(_pages(reader, prefix, after, omitted) for prefix in tops)))
 
 
-def _pages(reader: StoreReader, prefix: str, after: str, skipped: Sequence[str]) -> Iterator[str]:
+def _pages(reader: StoreReader, prefix: str, after: str, omitted: Sequence[str]) -> Iterator[str]:
     count = FIRST_PAGE_COUNT
-    starts = tuple(f"{name}/" for name in skipped)
+    starts = tuple(f"{name}/" for name in omitted)
     while True:
         page = reader.namespaces(prefix, after, count)
         yield from (name for name in page if not name.startswith(starts)) if starts else page

@@ -70,11 +70,14 @@ class Caller:
 
     async def call(self, operation, arguments):
         (node,) = self.routes.sample(self.world.names, 1)
+        await self.world.advance(0.01)  # a lone node would answer all calls in one millisecond
         try:
             result = await self.world.call(node, operation.name, None, self.token, **arguments)
         except HiveError as error:
             result = {"error": to_problem(error)}
         self.fence = result.get("fence", self.fence)
+        for link in result.get("links", ()) if operation.name == "import_links" else ():
+            link["invalidated_by"] = bool(link["invalidated_by"])  # the lowest of random ids
         if operation.is_write and result.get("id") not in (None, *self.ids):
             self.ids.append(result["id"])
         self.results.append((operation.name, self.comparable(result)))

@@ -12,6 +12,7 @@ from hive.importers.marks import Marks
 from hive.importers.writing import Importer
 from hive.node.coordination import claim_names
 from hive.protocol.coordination import table
+from tests.support.node.node_world import eventually
 from tests.support.node.server_world import bearer, serving
 
 pytestmark = pytest.mark.integration
@@ -134,6 +135,7 @@ def test_new_invites_and_claims_under_a_wrong_clock_destroy_no_others(skew, tmp_
             operator.call("invite", name=name, hours=1)
         jump_ms = DAY_MS // 8  # after days, the agent's record has expired and it cannot claim
         skew.ms, skew.monotonic_ms = jump_ms, -jump_ms
+        eventually(lambda: operator.status()["freshness"]["is_fresh"], "a new statement")
         operator.call("claim", name="later")
         operator.call("invite", name="replaced")
         assert (claimed(operator), invited(operator)) == (["later"], ["replaced"])
