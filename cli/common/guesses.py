@@ -172,7 +172,7 @@ OPTION_SYNONYMS: Final = {
     "--valid-until": "--valid-to --until",
     "--tag": "--label --labels -l",
     "--kind": "--type --category --role",
-    "--where": "--filter --metadata --meta",
+    "--where": "--metadata --meta",
     "--contains": "--grep --match --text --query --search",
     "--author": "--user --by",
     "--agent": "--user --as -a -u",
@@ -185,6 +185,9 @@ OPTION_SYNONYMS: Final = {
     "--help": "-?",
 }
 """For an option, the options that mean it. The first that the command has is suggested."""
+
+FILTERS: Final = ("--namespace", "--tag", "--kind", "--author", "--source", "--since", "--until")
+"""What `--filter NAME=VALUE` can mean."""
 
 _SEARCH: Final = "To find a text, use `hive search TEXT`."
 _FORGET_ALL: Final = "Name what to erase, as in `hive forget --namespace NAME`."

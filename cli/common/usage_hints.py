@@ -158,6 +158,9 @@ def _option_hint(ctx: click.Context, typed: str, args: list[str]) -> str:
     takes_text = any(argument.name in _FREE_TEXTS for argument in _arguments(ctx))
     if takes_text and args == [word]:
         return as_text
+    if typed == "--filter" and "--where" in options:
+        flags = [flag for flag in guesses.FILTERS if flag in options]
+        return f"Each filter has its own option: {', '.join(flags)}. --where is for metadata."
     if typed in ("--format", "--output", "-o", "--verbose", "-v", "--quiet", "-q", "--pretty"):
         return "The only other form of output is `--json`, which has every field."
     if typed in guesses.OPTION_SYNONYMS["--yes"].split() or typed in ("--yes", "-y"):
