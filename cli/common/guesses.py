@@ -107,7 +107,10 @@ COMMAND_ADVICE: Final = {
         "unshare leave": _UNSHARE,
         "on enable resume": "Use `hive mcp off --undo`.",
         "disable pause": "Use `hive mcp off`.",
-        "status list ls show info": "`hive mcp share` shows this project and who shares it.",
+        "status list ls show info": (
+            "`hive mcp share` shows this project and who shares it. "
+            "`hive mcp install HOST --dry-run` shows whether a host is set up."
+        ),
         "serve start run server up": "`hive mcp` itself serves the tools.",
         "stop down": "`hive mcp off` turns hive off for this project; `hive down` stops the node.",
         "join invite": "Use `hive mcp share NAME` to invite, and `hive mcp share INVITE` to join.",

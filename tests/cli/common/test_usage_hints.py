@@ -99,6 +99,7 @@ token create bot => `hive token create --agent bot`
 claim release t => `hive claim NAME --release FENCE`
 save => `hive export --output FILE`
 recall x --filter tag=ops => its own option: --namespace, --tag
+mcp list => `hive mcp install HOST --dry-run`
 node stop => `hive down`
 list --reverse => `hive changes --from-start`
 remember x --tags a,b => `--tag a --tag b`
