@@ -27,6 +27,15 @@ DIFFERS = re.compile(r".*_ms|.*_at|hlc|cursor|token|digest|bundle|fence|rate_lim
 NAMES_THE_NODE = ("node", "writer", "writer_name", "chain", "receipt", "durability")
 
 
+def level_ties(name, result):
+    """Removes what depends on the order of ids, which differs between two lone nodes too."""
+    for link in result.get("links", ()) if name == "import_links" else ():
+        link["invalidated_by"] = bool(link["invalidated_by"])  # it is the lowest id
+    hits = result.get("hits", ())
+    for hit in hits:  # only some of several equal texts get a bonus
+        hit["score"] = max(other["score"] for other in hits if other["text"] == hit["text"])
+
+
 class Caller:
     def __init__(self, world, seed):
         self.world = world
@@ -70,14 +79,12 @@ class Caller:
 
     async def call(self, operation, arguments):
         (node,) = self.routes.sample(self.world.names, 1)
-        await self.world.advance(0.01)  # a lone node would answer all calls in one millisecond
         try:
             result = await self.world.call(node, operation.name, None, self.token, **arguments)
         except HiveError as error:
             result = {"error": to_problem(error)}
         self.fence = result.get("fence", self.fence)
-        for link in result.get("links", ()) if operation.name == "import_links" else ():
-            link["invalidated_by"] = bool(link["invalidated_by"])  # the lowest of random ids
+        level_ties(operation.name, result)
         if operation.is_write and result.get("id") not in (None, *self.ids):
             self.ids.append(result["id"])
         self.results.append((operation.name, self.comparable(result)))
