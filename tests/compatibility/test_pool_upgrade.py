@@ -1,5 +1,7 @@
 """A released pool is upgraded and rolled back node by node, behind the real HAProxy."""
 
+import shutil
+
 import pytest
 
 from tests.compatibility.release import PROTOCOL_13, since
@@ -36,6 +38,8 @@ def test_a_rolling_upgrade_and_rollback_fail_no_call(commit, build_of, tmp_path,
                 for name in sorted(NAMES, key=pool.primary().__eq__):
                     with agents.phase(f"{direction} of {name}"):
                         assert pool.end(name) == 0
+                        if build and commit == PROTOCOL_13:  # as the upgrade notes say for 0.9
+                            shutil.rmtree(pool.folder / name / "graph")
                         pool.builds[name] = build
                         pool.up(name)
                         require_one_service(pool, f"{direction}-{name}", orders)

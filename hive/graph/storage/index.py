@@ -96,8 +96,7 @@ CREATE TABLE links (
     row INTEGER PRIMARY KEY, id BLOB, hlc INT, origin INT, space INT, org INT,
     subject TEXT, relation TEXT, object TEXT, valid_from INT, valid_until INT, observed_by TEXT,
     fingerprint INT, lane INT, ends_at INT);
--- Walks and counts read only these two indexes. In a file of release 0.11 they end after `hlc`,
--- so a query also reads the table there, with the same results.
+-- Walks and counts read only these two indexes.
 CREATE INDEX links_by_subject ON links (subject, hlc, id, space, org, origin, relation, object);
 CREATE INDEX links_by_object ON links (object, hlc, id, space, org, origin, relation, subject);
 CREATE INDEX links_by_time ON links (hlc);
