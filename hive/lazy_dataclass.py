@@ -69,21 +69,25 @@ def _refuse_deletion(self: object, name: str) -> None:
 
 
 @cache
-def _generated_names(is_frozen: bool) -> frozenset[str]:
-    """The members that the standard decorator adds in this version of Python."""
+def _standard_members(**options: bool) -> dict[str, Any]:
+    """What the standard decorator adds to a class without fields, in this version of Python."""
     probe = type("Probe", (), {"__doc__": "A probe."})
     own = {*vars(probe), "__slots__"}
-    made: type = dataclasses.dataclass(frozen=is_frozen, slots=True)(probe)
-    return frozenset(each for each in vars(made).keys() - own if not each.startswith("__annotat"))
+    made: type = dataclasses.dataclass(**options)(probe)
+    return {
+        name: member
+        for name, member in vars(made).items()
+        if name not in own and not name.startswith("__annotat")
+    }
 
 
 def _can_defer(cls: type, options: dict[str, bool]) -> bool:
     """Other options, inherited fields and hand-written methods are left to the standard code."""
     return (
         options.get("slots", False)
-        and options.keys() <= {"frozen", "slots", "kw_only"}
+        and options.keys() <= {"frozen", "slots", "kw_only", "eq"}
         and not dataclasses.is_dataclass(cls)
-        and vars(cls).keys().isdisjoint(_generated_names(True))
+        and vars(cls).keys().isdisjoint(_standard_members(frozen=True, slots=True))
     )
 
 
@@ -100,12 +104,14 @@ def _decorate(cls: type, options: dict[str, bool]) -> type:
     members = {**vars(cls), "__slots__": slots, "__qualname__": cls.__qualname__}
     for name in (*slots, "__dict__", "__weakref__"):
         members.pop(name, None)
-    if is_frozen := options.get("frozen", False):
+    standard = _standard_members(**options)
+    members["__dataclass_params__"] = standard["__dataclass_params__"]
+    if options.get("frozen", False):
         members |= {"__setattr__": _refuse_assignment, "__delattr__": _refuse_deletion}
-    else:
+    elif options.get("eq", True):
         members["__hash__"] = None
     made: type = type(cls)(cls.__name__, cls.__bases__, members)
-    for name in _generated_names(is_frozen).difference(members):
+    for name in standard.keys() - members:
         setattr(made, name, _DeferredMember(made, name, generate))
     return made
 

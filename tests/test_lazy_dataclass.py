@@ -45,7 +45,7 @@ USES = {
     "missing argument": lambda cls: cls(),
     "equality": lambda cls: [cls(x=1) == other for other in (cls(x=1, secret="s"), cls(x=2), 1)],
     "order": lambda cls: cls(x=1) < cls(x=2),
-    "hash": lambda cls: hash(cls(x=1)),
+    "hash": lambda cls: [hash(point) == hash(cls(x=1)) for point in [cls(x=1)]],
     "assignment": lambda cls: setattr(cls(x=1), "x", 2),
     "deletion": lambda cls: delattr(cls(x=1), "x"),
     "replace": lambda cls: dataclasses.replace(cls(x=1), x=2, scale=5),
@@ -68,9 +68,19 @@ def outcome(use, cls):
         return repr(error)
 
 
-@pytest.mark.parametrize("names", ["slots", "frozen slots", "frozen slots kw_only", "slots order"])
-def test_a_class_behaves_like_a_standard_dataclass(names):
-    options = dict.fromkeys(names.split(), True)
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"slots": True},
+        {"slots": True, "frozen": True},
+        {"slots": True, "frozen": True, "kw_only": True},
+        {"slots": True, "order": True},
+        {"slots": True, "eq": False},
+        {"slots": True, "eq": False, "frozen": True},
+    ],
+    ids=str,
+)
+def test_a_class_behaves_like_a_standard_dataclass(options):
     standard = declare(dataclasses.dataclass, options)
     for name, use in USES.items():
         lazy = declare(lazy_dataclass.dataclass, options)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from importlib import import_module
 from typing import Any, Final, cast
 
 from hive.errors import HiveError
+from hive.lazy_dataclass import dataclass
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.ranking import Candidate
 from hive.protocol import recall

@@ -76,7 +76,7 @@ def _fold_character(character: str) -> str:
         return ","
     if category == "Pd" or character == "\u2212":
         return "-"
-    if UNSPACED.match(character) or category in ("Sc", "Sm"):
+    if re.match(UNSPACED, character) or category in ("Sc", "Sm"):
         return f" {character} "
     return _STROKED.get(character, character) if category[0] in "LMN" else " "
 
@@ -99,7 +99,7 @@ def _words(folded: str) -> str:
 def _word_count(words: str) -> int:
     """Two characters of a script without spaces are a word."""
     count = words.count(" ") + 1
-    return count if words.isascii() else count - len(UNSPACED.findall(words)) // 2
+    return count if words.isascii() else count - len(re.findall(UNSPACED, words)) // 2
 
 
 def _sentences(text: str) -> list[str]:

@@ -25,12 +25,13 @@ from hive.memory.scopes import id_of, segment_of
 from hive.wire.codec import decode_typed
 
 TERM_BYTES_MAX: Final = 1_024
-UNSPACED: Final = re.compile("[\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff\u3040-\u9fff]")
+# Large ranges of characters compile slowly, so `re` compiles them when a text needs them.
+UNSPACED: Final = "[\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff\u3040-\u9fff]"
 """Thai, Lao, Burmese, Khmer, Japanese and Chinese put no spaces between words."""
 
-_HANGUL: Final = re.compile("[\uac00-\ud7a3]")
+_HANGUL: Final = "[\uac00-\ud7a3]"
 """Korean attaches particles to a name, so a word can end at each syllable."""
-_ATTACHED: Final = re.compile(f"{UNSPACED.pattern}|{_HANGUL.pattern}")
+_ATTACHED: Final = f"{UNSPACED}|{_HANGUL}"
 """In these scripts, no space separates an email address from the next word."""
 _ADDRESS: Final = re.compile(r"(?<![\w.+-])[\w.+-]{1,64}@[\w-]{1,64}(?:\.[\w-]{1,64})++")
 _JOINER: Final = re.compile(r"(?<=\w)[.+-](?=\w)")
@@ -65,7 +66,7 @@ def _spaced(character: str) -> str:
     if character in "*_":
         return " "
     is_in_word = unicodedata.category(character)[0] in "LMN"
-    stands_alone = not is_in_word or _ATTACHED.match(character)
+    stands_alone = not is_in_word or re.match(_ATTACHED, character)
     return f" {character} " if stands_alone else character
 
 
@@ -86,7 +87,7 @@ def word_runs(text: str, word_counts: Collection[int]) -> Iterator[str]:
         for count in word_counts:
             yield from (" ".join(words[at : at + count]) for at in range(len(words) - count + 1))
         if "@" in folded:
-            for reading in dict.fromkeys((folded, _ATTACHED.sub(" ", folded))):
+            for reading in dict.fromkeys((folded, re.sub(_ATTACHED, " ", folded))):
                 yield from (address.strip("_.+-") for address in _ADDRESS.findall(reading))
 
 

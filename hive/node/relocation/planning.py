@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final
 
 import trio
 
 from hive.graph.marks import stance_of
+from hive.lazy_dataclass import dataclass
 from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.credentials import credential_in
 from hive.memory.deltas.bodies import Body, Content, InvalidateBody, LinkBody, LinkBodyV2

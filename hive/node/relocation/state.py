@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, NamedTuple
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.version_hints import FIRST_BYTES
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import NAMESPACE_BYTES_MAX

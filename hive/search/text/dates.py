@@ -134,7 +134,7 @@ def _periods(question: str, now_ms: int) -> Sequence[Period]:
     found: list[tuple[int, int, _Days]] = []
     looks_ahead = bool(_PRESENT_TENSE.search(text)) and not _PAST_CLAUSE.search(text)
     for pattern, reader in _READERS:
-        for match in pattern.finditer(unread):
+        for match in re.finditer(pattern, unread):
             start, end = match.span()
             unread = _hidden(unread, start, end)
             if match[0].isdigit() and _is_quantity(text, end):
@@ -272,7 +272,8 @@ def _weekday(parts: dict[str, str], today: date) -> _Days:
 
 _READERS: Final = [
     # Longest forms first: words that one pattern has read are hidden from the later ones.
-    (re.compile(rf"\b(?<![-./$])(?:{each})(?![\w(]|[-./]\w)"), reader)
+    # Most questions have no date, so `re` compiles the patterns when one needs them.
+    (rf"\b(?<![-./$])(?:{each})(?![\w(]|[-./]\w)", reader)
     for each, reader in (
         (rf"{_YEAR}-(?P<month>\d\d)(?:-(?P<day>\d\d))?", _calendar),
         (rf"{_DAY} (?:of )?{_MONTH}(?:{_AND_YEAR})?", _calendar),
