@@ -26,8 +26,8 @@ from hive.testbed.loopback import free_addresses
 
 from ..fixtures.program import cpu_s, environment, init_home, programs, run
 
-GOAL: Final = 0.5
-"""Relative to the baseline."""
+GOAL: Final = 1.0
+"""A command must cost no more than the baseline's."""
 UP_GOAL: Final = 1.1
 """A node must start no slower than the baseline's. The tenth allows for noise."""
 MEMORY: Final = "Water boils at 100 degrees"

@@ -17,7 +17,7 @@ def test_one_slow_command_misses_the_goal(slow, key):
     fast = {"hive": 0.4, "baseline": 1.0}
     times = dict.fromkeys(("cpu_s", "up_cpu_s", "list_cpu_s", "remember_cpu_s"), fast)
     assert startup.StartupReport(**times).goal_met
-    report = startup.StartupReport(**times | {slow: {"hive": 0.8, "baseline": 1.0}})
+    report = startup.StartupReport(**times | {slow: {"hive": 1.2, "baseline": 1.0}})
     assert not report.goal_met
-    assert report.as_dict()[key]["ratio"] == 0.8
-    assert "0.80 (goal 0.5)" in report.text()
+    assert report.as_dict()[key]["ratio"] == 1.2
+    assert "1.20 (goal 1.0)" in report.text()
