@@ -21,7 +21,8 @@ Each table below is filled from the [saved output](../../simulations/results/fig
 `hive bench NAME --help` gives a benchmark's method, and a [scenario's file](simulation.md#scenarios) gives its own.
 To size a federation, see [Plan capacity](../operate/capacity.md). [Limits](../reference/limits.md#performance) lists the known weaknesses.
 
-All nodes and clients shared two cores of an AMD EPYC, with Linux and CPython 3.11. Counts and simulated latencies do not depend on the host.
+All nodes and clients shared two cores of an AMD EPYC, with Linux and CPython 3.11. The speed of this virtual machine varies by up to a factor of two,
+so compare times only within a row. Counts and simulated latencies do not depend on the host.
 To repeat a run, you can leave out `--baseline`, which only adds another build of hive."""  # noqa: E501
 
 REQUIRED_KEYS = {"section", "command", "commit", "host", "source", "columns", "rows"}
