@@ -15,8 +15,8 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.release
 def test_a_fuzzed_node_answers_raises_nothing_and_stays_in_its_bounds() -> None:
-    report = fuzz.measure(datagrams_count=4_000, frames_count=800, seed=7)
-    assert report.frames_sent == 800
+    report = fuzz.measure(datagrams_count=4_000, frames_count=6_000, seed=7)
+    assert report.frames_sent == 6_000
     assert report.datagrams_sent + report.datagrams_unread == 4_000
     assert report.escapes == 0
     assert report.answers
