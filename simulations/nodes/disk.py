@@ -122,6 +122,7 @@ class _Store(LmdbStore):
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
         if self._home.volume.is_full_for(self.directory):
+            self.write_failure = fault_of(no_space())  # as after a real commit
             raise fault_of(no_space())
         for watch in self._watchers:
             watch(self, [write for batch in batches for write in batch])
