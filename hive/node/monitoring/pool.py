@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hive.node.node import Node
+from hive.node.pool import readiness
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
 from hive.protocol.certified_log.entries import Voter
@@ -16,8 +17,6 @@ def status(node: Node) -> View:
     if (pool := node.pool) is None:
         stopped = {"name": node.settings.http_pool, "primary": "", "is_ready": False, "nodes": []}
         return {"pool": stopped} if node.settings.http_pool else {}
-    from hive.node.pool import readiness
-
     membership = pool.membership
     nodes = [
         {
@@ -36,8 +35,6 @@ def status(node: Node) -> View:
 def outage_findings(node: Node) -> list[Finding]:
     if node.pool is None or node.stop.is_set():
         return []
-    from hive.node.pool import readiness
-
     if (obstacle := readiness.obstacle(node.pool)) is None:
         return []
     code, cause, remedy, detail = obstacle
@@ -49,8 +46,6 @@ def disk_findings(node: Node) -> list[Finding]:
     pool = node.pool
     if pool is None or not pool.watchdog.failure or pool.membership.is_sidelined:
         return []
-    from hive.node.pool import readiness
-
     code, cause, remedy, detail = readiness.failing_disk(pool)
     return [stopping(code.finding(cause, remedy, detail, "error"), WRITES)]
 
@@ -58,8 +53,6 @@ def disk_findings(node: Node) -> list[Finding]:
 def findings(node: Node) -> list[Finding]:
     if (pool := node.pool) is None:
         return []
-    from hive.node.pool import readiness
-
     members = pool.membership.members
     found = _voter_findings(node, members)
     states = [
