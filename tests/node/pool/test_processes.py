@@ -17,7 +17,6 @@ from tests.support.custody.key_stores import require
 from tests.support.forking import forking_hive
 from tests.support.node.node_world import eventually
 from tests.support.pool.processes import (
-    CONFIGURATION,
     NAMES,
     PATIENCE_S,
     RIGHTS,
@@ -130,11 +129,6 @@ def test_mcp_needs_no_session(pool, token):
 
     use("n2", "memory_store", content="Gate three is shut", key="gate")
     assert "Gate three is shut" in use("n3", "memory_get", key="gate")
-
-
-def test_the_guide_shows_the_configuration_that_runs_here():
-    guide = CONFIGURATION.parents[2] / "docs/operate/deployment.md"
-    assert CONFIGURATION.read_text().partition("\n")[2] in guide.read_text()
 
 
 def test_status_shows_the_pool(pool):

@@ -29,7 +29,8 @@ def test_the_definitions_are_short_and_list_only_real_arguments(lean):
     in_project = [each.listing for each in lean_tools(in_project=True).values()]
     assert len(json.dumps(in_project)) <= LEAN_GOALS["definitions"]
     for tool in lean_tools().values():
-        tool.arguments(dict.fromkeys(tool.input_schema["properties"], "x"))
+        names = tool.input_schema["properties"]
+        tool.arguments({name: {} if name in ("metadata", "where") else "x" for name in names})
 
 
 def test_plausible_calls_work_or_say_what_they_missed(lean):
