@@ -172,12 +172,6 @@ def release(build_of, request):
 
 
 @pytest.fixture
-def previous_release(build_of):
-    """The first commit with the governance log, as a `Build`."""
-    return build_of(releases.PROTOCOL_5)
-
-
-@pytest.fixture
 def released_federation(release, tmp_path):
     """A `Federation` of acme and bell that the release founded just now; no node runs yet."""
     with releases.federation(release, tmp_path) as made:

@@ -92,5 +92,5 @@ ORG_DIGESTS: Final = 15
 FORMER_HOLDERS: Final = 15
 """The first version whose nodes send forgets to former holders."""
 
-OWN: Final = Versions(4, 15)
+OWN: Final = Versions(15, 15)
 """The versions that this code speaks."""

@@ -1,53 +1,10 @@
-"""Policies in a federation where a node still runs the release."""
+"""Policies in a federation that the first release founded."""
 
 import pytest
 
-from hive import connect
-from tests.compatibility.release import ROOT, eventually
-from tests.support.cli.shell import done
+from tests.compatibility.release import ROOT
 
 pytestmark = pytest.mark.slow
-
-
-def test_a_released_node_gets_nothing_under_a_policy_until_it_is_upgraded(
-    release, released_federation, monkeypatch
-):
-    nodes = released_federation
-
-    def call(org, operation, **arguments):
-        with connect(nodes.home(org), opens_store=False) as client:
-            return client.call(operation, **arguments)
-
-    def has(text):
-        return text in str(call("bell", "log"))
-
-    def enact(source):
-        return call("acme", "policy_propose", source=source, approve=True)["state"]
-
-    monkeypatch.chdir(nodes.folder)
-    nodes.start("acme")
-    nodes.start("bell", release)
-    eventually(lambda: all(call(org, "status")["freshness"]["is_fresh"] for org in nodes.running))
-    done("governance enable --voter acme-1 --dir acme-founder --dir bell-founder --home acme")
-    call("acme", "remember", text="an old otter", namespace="acme/shared")
-    assert enact('namespace = "acme/shared"\nholders = ["bell"]\nreaders = ["bell"]') == "active"
-    (nodes.folder / "invite").write_text(call("acme", "invite", name="late")["invite"])
-    with pytest.raises(AssertionError, match="upgrade hive"):
-        release.hive("join invite --home late", cwd=nodes.folder)
-    call("acme", "remember", text="a new otter", namespace="acme/shared")
-    call("acme", "remember", text="a pushed heron", namespace="commons")
-    eventually(lambda: has("pushed heron"))
-
-    nodes.stop("bell")
-    call("acme", "remember", text="a reconciled heron", namespace="commons")
-    nodes.start("bell", release)
-    eventually(lambda: has("reconciled heron"))
-    assert "acme/shared" not in str(call("bell", "status"))
-    assert not has("otter")
-
-    nodes.stop("bell")
-    nodes.start("bell")
-    eventually(lambda: has("old otter") and has("new otter"))
 
 
 def test_agents_keep_the_assertions_of_the_release_and_a_proposal_names_them(

@@ -1,10 +1,8 @@
-"""A released pool is upgraded and rolled back node by node, behind the real HAProxy."""
-
-import shutil
+"""A pool of the last release is upgraded and rolled back node by node, behind the real HAProxy."""
 
 import pytest
 
-from tests.compatibility.release import PROTOCOL_13, since
+from tests.compatibility.release import RELEASES
 from tests.support.custody.key_stores import require
 from tests.support.pool.processes import NAMES, real_pool
 from tests.support.pool.working_agents import Agents, new_tokens
@@ -23,10 +21,9 @@ def require_one_service(pool, step, orders):
             assert orders.setdefault(key, body["id"]) == body["id"]
 
 
-@pytest.mark.parametrize("commit", since(PROTOCOL_13))
-def test_a_rolling_upgrade_and_rollback_fail_no_call(commit, build_of, tmp_path, pytestconfig):
+def test_a_rolling_upgrade_and_rollback_fail_no_call(build_of, tmp_path, pytestconfig):
     require(pytestconfig, "haproxy")
-    old = build_of(commit).path
+    old = build_of(list(RELEASES)[-1]).path
     with real_pool(tmp_path, old) as pool:
         token = pool.workload("web")
         assert pool.call(token, "claim", name="task", ttl_s=3_000)[0] == 200
@@ -38,8 +35,6 @@ def test_a_rolling_upgrade_and_rollback_fail_no_call(commit, build_of, tmp_path,
                 for name in sorted(NAMES, key=pool.primary().__eq__):
                     with agents.phase(f"{direction} of {name}"):
                         assert pool.end(name) == 0
-                        if build and commit == PROTOCOL_13:  # as the upgrade notes say for 0.9
-                            shutil.rmtree(pool.folder / name / "graph")
                         pool.builds[name] = build
                         pool.up(name)
                         require_one_service(pool, f"{direction}-{name}", orders)

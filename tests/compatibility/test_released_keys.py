@@ -24,6 +24,7 @@ from tests.compatibility.key_states import (
 from tests.compatibility.outbox_states import succeeds
 from tests.compatibility.release import (
     PROTOCOL_8,
+    RELEASES,
     Federation,
     eventually,
     keep_places,
@@ -110,7 +111,7 @@ class TestStoredStates:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("release", [PROTOCOL_8], indirect=True)
+@pytest.mark.parametrize("release", list(RELEASES)[-1:], indirect=True)
 def test_a_released_node_shares_keys_and_claims_with_a_current_one(release, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     found_homes(tmp_path, ("acme", "bell"))
@@ -121,7 +122,7 @@ def test_a_released_node_shares_keys_and_claims_with_a_current_one(release, tmp_
             eventually(lambda: new.status()["peers"]["connected"])
             hive("governance enable --voter acme --voter bell --dir acme-founder --home acme")
             eventually(lambda: old.governance_status()["nodes"] == 2)
-            assert new.upgrade(wait_s=90)["upgraded"]
+            eventually(lambda: old.upgrade_status(wait_s=1)["upgraded"])
             succeeds(old.get, new.remember("older", key="k", **SHARED)["id"])
             last = old.remember("inherited", key="k", **SHARED)
             succeeds(new.get, last["id"])

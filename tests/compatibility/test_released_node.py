@@ -1,18 +1,13 @@
 """A released node and a current one run in one federation."""
 
-import contextlib
-
 import pytest
 
-from hive import HiveError, StateError, connect
-from hive.testbed.loopback import free_addresses
+from hive import connect
 from hive.wire.version import OWN
 from simulations.benchmarks.fixtures.homes import found_homes
 from tests.compatibility.release import (
     CURRENT,
-    PROTOCOL_6,
-    PROTOCOL_7,
-    RELEASES,
+    RELEASE_0_12,
     Federation,
     eventually,
     since,
@@ -21,9 +16,11 @@ from tests.support.cli.shell import done
 
 pytestmark = pytest.mark.slow
 
+with_each_peer = pytest.mark.parametrize("release", since(RELEASE_0_12), indirect=True)
 
-@pytest.mark.parametrize(("release", "protocol"), RELEASES.items(), indirect=["release"])
-def test_rolling_upgrade_replicates_both_ways(release, protocol, released_federation):
+
+@with_each_peer
+def test_rolling_upgrade_replicates_both_ways(release, released_federation):
     nodes = released_federation
 
     def remember(node, text):
@@ -58,13 +55,10 @@ def test_rolling_upgrade_replicates_both_ways(release, protocol, released_federa
     expect("ferry one", "ferry two", "ferry three")
 
     wait_until_connected()
-    assert [each["version"] for each in nodes.hive("bell", "peers")["peers"]] == [protocol]
-    advice = str(nodes.hive("bell", "doctor")["advice"])
-    assert (f"(protocol {protocol})" in advice) == (protocol < OWN.newest)
+    assert [each["version"] for each in nodes.hive("bell", "peers")["peers"]] == [OWN.floor]
     nodes.hive("bell", "agent issue scribe")
     revoked = nodes.hive("bell", "revoke scribe --reason retired --yes --wait 60")
-    unanswered = [each["state"] for each in revoked["holders_unanswered"]]
-    assert unanswered == (["old_protocol"] if protocol < 7 else [])
+    assert revoked["holders_unanswered"] == []
     remember("acme", "ferry four")
     remember("bell", "ferry five")
     nodes.hive("acme", f"forget {apart}")
@@ -83,14 +77,8 @@ def test_rolling_upgrade_replicates_both_ways(release, protocol, released_federa
         assert joined["org"] == node
 
 
-@pytest.mark.parametrize(
-    ("release", "protocol"),
-    [(each, RELEASES[each]) for each in since(PROTOCOL_6)],
-    indirect=["release"],
-)
-def test_a_released_node_votes_signs_receipts_and_answers_queries(
-    release, protocol, tmp_path, monkeypatch
-):
+@with_each_peer
+def test_a_released_node_votes_signs_receipts_and_answers_queries(release, tmp_path, monkeypatch):
     def call(org, operation, **arguments):
         with connect(org, opens_store=False) as client:
             return client.call(operation, **arguments)
@@ -115,102 +103,19 @@ def test_a_released_node_votes_signs_receipts_and_answers_queries(
             call(org, "remember", text="The heron is back", namespace=f"{org}/open")
         best = call("acme", "recall", text="is the heron back?", reach="federation")["hits"][0]
         assert (best["copy_count"], best["corroboration"], best["match"]) == (2, 2, "strong")
-        # A holder of protocol 6 serves disputes, as plain links, but no other evidence.
         far = {"text": "otter", "reach": "federation", "prefix": "bell"}
         (otter,) = call("acme", "recall", **far)["hits"]
         dispute = {"subject": "a mink", "relation": "contradicts", "object": otter["id"]}
         call("bell", "link", namespace="bell/open", **dispute)
         answer = call("acme", "recall", **far)
         assert [each["reason"] for each in answer["hits"][0]["disputed_by"]] == ["a mink"]
-        assert ("older holder" in answer.get("evidence_incomplete", "")) == (protocol < 7)
+        assert "evidence_incomplete" not in answer
         # The release's command line and client, against the current node.
         assert release.hive("recall otter --home acme")["hits"]
-        if protocol >= 7:
-            return
-
-        # The upgrade goes through the log, once the released voter runs this release too.
-        with pytest.raises(StateError, match="bell/bell runs an older release"):
-            call("acme", "upgrade")
-        assert "hive upgrade" not in str(call("acme", "doctor")["advice"])
-        nodes.stop("bell")
-        nodes.start("bell")
-        eventually(lambda: call("acme", "governance_status")["available"])
-        eventually(lambda: "hive upgrade" in str(call("acme", "doctor")["advice"]))
-        assert call("acme", "upgrade", wait_s=90)["upgraded"]
-        eventually(lambda: call("bell", "governance_status")["protocol"] == 7)
-        call("bell", "remember", text="a later otter", namespace="bell/open")
-        nodes.stop("bell")
-        with pytest.raises(AssertionError, match="needs protocol 7"):
-            release.hive("recall otter --home bell")
 
 
-@pytest.mark.parametrize("release", [PROTOCOL_6], indirect=True)
-@pytest.mark.release
-def test_a_released_node_carries_keys_and_expires_memories_once_upgraded(
-    release, released_federation
-):
-    nodes = released_federation
-
-    def state(node, id):
-        return nodes.hive(node, f"show {id}")["state"]
-
-    def are_equal():
-        return len({nodes.hive(n, "status")["replica_digest"] for n in nodes.running}) == 1
-
-    nodes.start("acme", CURRENT)
-    nodes.start("bell", release)
-    eventually(lambda: nodes.hive("acme", "status")["freshness"]["is_fresh"])
-    eventually(lambda: nodes.hive("acme", "status")["peers"]["connected"])
-    nodes.hive("acme", "remember ferry -n commons --key boat")
-    brief = nodes.hive("acme", "remember 'brief ferry' -n commons --ttl 4")["id"]
-    eventually(lambda: are_equal() and state("acme", brief) == "expired")
-    assert nodes.hive("bell", "list")["memories"] == []
-
-    nodes.stop("bell")
-    nodes.start("bell", CURRENT)
-    eventually(lambda: state("bell", brief) == "expired")
-    assert nodes.hive("bell", "get -n commons --key boat --org acme")["text"] == "ferry"
-    assert state("acme", brief) == "expired"
-
-    # Without a log the root's holders sign the upgrade. Only bell knows its stopped, older node.
-    nodes.hive("bell", "invite spare -o spare.invite")
-    release.hive(
-        f"join spare.invite --home spare --listen {free_addresses(1)[0]}", cwd=nodes.folder
-    )
-    nodes.hive("bell", "invite late -o late.invite")
-    with contextlib.chdir(nodes.folder):
-        done("upgrade --dir acme-founder -o upgrade.charter --home acme")
-        done("governance sign upgrade.charter --dir bell-founder -o signed.charter --yes")
-    signed = (nodes.folder / "signed.charter").read_text()
-    with connect(nodes.home("acme"), opens_store=False) as acme:
-
-        def refusal(**options):
-            try:
-                acme.call("upgrade", charter=signed, wait_s=2, **options)
-            except HiveError as error:
-                return str(error)
-            return ""
-
-        eventually(lambda: refusal().endswith("nodes: bell/spare did not answer"))
-        assert not acme.call("upgrade_status", wait_s=1)["upgraded"]
-        eventually(lambda: not refusal(without=["bell/spare"]))
-    with connect(nodes.home("bell"), opens_store=False) as bell:
-        eventually(lambda: bell.call("upgrade_status", wait_s=1)["upgraded"])
-
-    with pytest.raises(AssertionError, match="upgrade hive"):
-        release.hive("join late.invite --home late", cwd=nodes.folder)
-    nodes.start("spare", release)
-    with connect(nodes.home("spare"), opens_store=False) as spare:
-        newer = f"supports protocol versions 7 to {OWN.newest},"
-        eventually(lambda: newer in str(spare.call("doctor")))
-        assert not spare.call("status")["peers"]["connected"]
-    nodes.stop("bell")
-    with pytest.raises(AssertionError, match="needs protocol 7"):
-        release.hive("list --home bell", cwd=nodes.folder)
-
-
-@pytest.mark.parametrize("release", since(PROTOCOL_7), indirect=True)
-def test_a_released_node_stays_a_full_member_after_hive_upgrade(release, tmp_path, monkeypatch):
+@with_each_peer
+def test_a_released_node_stays_a_member_after_the_switch(release, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     found_homes(tmp_path, ("acme", "bell"))
     with Federation(tmp_path, {}) as nodes:
@@ -220,8 +125,7 @@ def test_a_released_node_stays_a_full_member_after_hive_upgrade(release, tmp_pat
             eventually(lambda: acme.status()["peers"]["connected"])
             done("governance enable --voter acme --voter bell --dir acme-founder --home acme")
             eventually(lambda: bell.governance_status()["nodes"] == 2)
-            assert acme.upgrade(wait_s=90)["upgraded"]
-            eventually(lambda: bell.governance_status()["protocol"] == 7)
+            eventually(lambda: bell.governance_status()["protocol"] >= 7)
             assert_versions_and_erasures_replicate(acme, bell)
             assert_versions_and_erasures_replicate(bell, acme)
 

@@ -42,8 +42,10 @@ def add(nodes, name, build, flags="--standby --region eu-west", inviter="acme-1"
 
 
 def upgrade(nodes):
-    for name in list(nodes.running):
+    names = list(nodes.running)
+    for name in names:
         nodes.stop(name)
+    for name in names:
         start(nodes, name, CURRENT)
 
 
@@ -81,7 +83,7 @@ def test_a_lost_standbys_backup_revives_no_erased_person(release, nodes, is_repa
 
 
 @pytest.mark.release
-def test_a_hidden_write_returns_and_a_released_writer_hands_over(release, nodes):
+def test_a_hidden_write_returns_and_a_writer_hands_over(release, nodes):
     found(nodes, release)
     for name in NAMES[1:]:
         add(nodes, name, release, "--writer")
@@ -94,8 +96,7 @@ def test_a_hidden_write_returns_and_a_released_writer_hands_over(release, nodes)
     nodes.hive("acme-1", "revoke acme-2 --reason retired --yes --wait 1")
     nodes.start("acme-3", release)
     eventually(lambda: call(nodes, "acme-1", "cut_off_list")["entries"])
-    nodes.stop("acme-1")
-    start(nodes, "acme-1", CURRENT)
+    upgrade(nodes)
     eventually(lambda: all(has(nodes, name, "Sold 40 lots") for name in nodes.running))
 
     assert nodes.hive("acme-1", "retire acme-3 --yes")["is_running"]

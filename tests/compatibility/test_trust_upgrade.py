@@ -48,8 +48,9 @@ def test_upgrade_keeps_erasures_and_foreign_data_until_it_is_purged(release, rel
     call(world, "bell", "forget", ids=[erased])
     eventually(lambda: state(world, "acme", erased) == "forgotten")
 
-    world.stop("bell")
-    world.start("bell")
+    for name in ("acme", "bell"):
+        world.stop(name)
+        world.start(name)
     remember("we bid 43 million", "acme/board")
     shared = remember("lunch is at noon", "commons/news")
     eventually(lambda: state(world, "bell", shared) == "live")
@@ -60,12 +61,8 @@ def test_upgrade_keeps_erasures_and_foreign_data_until_it_is_purged(release, rel
     CURRENT.hive(f"join late.invite --home late --listen {free_addresses(1)[0]}", cwd=world.folder)
     world.start("late")
     eventually(lambda: state(world, "late", leaked) == "live")
-    assert findings(world, "late")["old_protocol"] == "acme-1"
-    world.stop("acme")
-    world.start("acme")
     eventually(lambda: state(world, "late", erased) == "forgotten")
     eventually(lambda: len({call(world, n, "status")["shared_digest"] for n in world.running}) == 1)
-    assert "old_protocol" not in findings(world, "late")
 
     bell = Laptop(world.home("bell"))
     assert "hive down" in bell.type("purge", "--yes").stderr

@@ -18,7 +18,6 @@ from hive.node.issuer.client import exchange
 from hive.node.orgs.joining import OrgJoin
 from hive.trust.identity.issuing import NodePlace
 from hive.trust.records import DAY_MS
-from tests.compatibility.release import federation
 from tests.support.node.node_world import address, eventually, found
 
 
@@ -323,33 +322,6 @@ def test_offline_ceremonies_work_in_a_federation_started_with_init(world):
         world.ask("acme", line)
     assert world.ask("acme", "org list")["holders"] == ["acme", "bell"]
     world.fails("bell", join, 3, "named 'bell' already exists")
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("version", ["release", "previous_release"])
-@pytest.mark.release
-def test_a_released_node_at_the_other_end(world, tmp_path, request, version):
-    old = request.getfixturevalue(version)
-    with federation(old, tmp_path) as nodes:
-        nodes.start("bell", old)
-        config = Path("acme/config.toml")
-        config.write_text(config.read_text() + 'advertise = "localhost"\n')
-        world.up("acme")
-        eventually(lambda: world.ask("acme", "org requests")["unanswered"], "bell is known", 90)
-        world.fails("acme", f"org requests --at {nodes.addresses['bell']}", 4, "upgraded")
-        join, fingerprint = world.apply("corp")
-        for org in ("acme", "bell"):
-            world.ask("acme", f"org approve corp --fingerprint {fingerprint} --dir {org}-founder")
-        world.ask("corp", join)
-        world.up("corp")
-        world.settle()
-        world.ask("corp", "remember 'hello from corp' -n commons")
-        eventually(lambda: "from corp" in world.type("bell", "log --json").stdout, "it arrives", 90)
-
-        nodes.hive("bell", "invite bell-2 --allow bell=all -o old.invite")
-        assert world.ask("bell-2", "join old.invite --agent scout")["namespaces"] == ["bell"]
-        world.ask("acme", "invite acme-2 -o new.invite")
-        assert old.hive("join new.invite --home acme-2")["org"] == "acme"
 
 
 @pytest.mark.slow

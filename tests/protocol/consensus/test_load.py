@@ -13,7 +13,7 @@ from hive.protocol.consensus.service import Propose, RequestClose
 from hive.protocol.state.past import Past
 from hive.wire.clock import SECOND_US
 from hive.wire.schema import label_of_untrusted
-from hive.wire.version import ANCHOR_ROUNDS, OWN, SCREENING, Versions
+from hive.wire.version import SCREENING
 from simulations.engine.link_faults import Delay
 from simulations.peers.governance.past import write
 from simulations.peers.governance.policies import enact
@@ -191,20 +191,6 @@ def test_writes_work_soon_after_an_overload_that_outlasted_every_lease():
     hive.nodes[0].cost_us = 0
     hive.run(20)
     write_steadily(hive, 2, every_s=2)
-
-
-def test_writers_do_not_wait_for_a_turn_while_an_older_node_votes():
-    hive = federation(8)
-    voter, *_, writer = hive.nodes
-    assert hive.log(writer).schedule.round_us == 6 * SECOND_US
-    hive.world.stop(voter)
-    voter.versions = Versions(OWN.floor, ANCHOR_ROUNDS - 1)
-    hive.start(voter)
-    hive.until(lambda: hive.log(writer).schedule.round_us == 3 * SECOND_US)
-    for turn in range(3):
-        index = hive.log(voter).index
-        hive.write(writer, f"turn {turn}", NAMESPACE)
-        hive.until(lambda index=index: anchors_after(hive, index), seconds=4)
 
 
 @pytest.mark.integration

@@ -168,7 +168,7 @@ def test_a_published_database_works_and_its_subscriber_can_replace_it(server, ur
 
 
 @pytest.mark.parametrize("release", [PROTOCOL_11], indirect=True)
-def test_broken_tables_of_0_7_are_repaired_and_0_7_still_uses_them(release, url, tmp_path):
+def test_broken_tables_of_0_7_are_repaired(release, url, tmp_path):
     hive = make_node(tmp_path, url)
     home = f"--home {hive.home}"
     release.hive(f"remember first --durability audit {home}")
@@ -179,12 +179,7 @@ def test_broken_tables_of_0_7_are_repaired_and_0_7_still_uses_them(release, url,
     hive.ask("agent", "issue", "new", "--allow", "home=recall")
     hive.ask("remember", "second", "--durability", "audit")
     assert [count(url, table) for table in SINGLE_ROWS] == [1, 1, 1]
-
-    record_count = count(url, "records")
-    release.hive(f"agent issue old --allow home=recall {home}")
-    release.hive(f"remember third --durability audit {home}")
-    assert count(url, "records") > record_count
-    assert len(release.hive(f"list {home}")["memories"]) == len(hive.ask("list")["memories"]) == 3
+    assert len(hive.ask("list")["memories"]) == 2
 
 
 def test_a_client_leaves_a_node_without_postgres_at_its_first_failed_read(server, url, tmp_path):

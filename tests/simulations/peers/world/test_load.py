@@ -8,11 +8,9 @@ from hive.errors import ConfigError
 from hive.memory.deltas.log import State
 from hive.protocol import events as ev
 from hive.protocol.dissemination.messages import Credit, Sent
-from hive.protocol.labels import FLOW_LABELS
 from hive.protocol.messages import Push
 from hive.wire.clock import SECOND_US
 from hive.wire.schema import label_of_untrusted
-from hive.wire.version import OWN, PACED_LINKS, Versions
 from simulations.peers.world.traffic import delta_ids_in
 from simulations.peers.world.workload import ForgetOwn, Remember, RememberAsNewAgent, Revoke
 from simulations.peers.world.wrapped import Wrapped
@@ -183,17 +181,6 @@ def test_a_root_that_withholds_writes_delays_none_by_five_seconds(claims_load):
     network.write(others, 30, 2)
     network.run(5)
     assert 0.2 < network.longest_delay_s(others) < 5
-
-
-def test_a_peer_of_the_previous_protocol_gets_every_write_and_no_unknown_frame():
-    def downgrade(world):
-        world.nodes[2].versions = Versions(OWN.floor, PACED_LINKS - 1)
-
-    network = Network(f"{MESH}\ndelta_cost_us = 35000", downgrade)
-    network.write(network.nodes, 60, 30)
-    network.run(3)
-    assert network.longest_delay_s(network.nodes) < 3
-    assert {number for number, label in network.frames if label in FLOW_LABELS} == {0, 1}
 
 
 def test_a_negative_cost_is_refused():
