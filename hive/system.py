@@ -13,7 +13,7 @@ import weakref
 from pathlib import Path
 from typing import Final
 
-VERSION: Final = "0.13.0"
+VERSION: Final = "0.14.0"
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 _M_ARENA_MAX: Final = -8
 _AT_FDCWD: Final = -100

@@ -15,6 +15,7 @@ from tests.compatibility.release import (
     RELEASE_0_10,
     RELEASE_0_11,
     RELEASE_0_12,
+    RELEASE_0_13,
     Build,
     Federation,
     eventually,
@@ -25,6 +26,7 @@ from_0_9 = pytest.mark.parametrize("release", [PROTOCOL_13], indirect=True)
 from_0_10 = pytest.mark.parametrize("release", [RELEASE_0_10], indirect=True)
 from_0_11 = pytest.mark.parametrize("release", [RELEASE_0_11], indirect=True)
 from_0_12 = pytest.mark.parametrize("release", [RELEASE_0_12], indirect=True)
+from_0_13 = pytest.mark.parametrize("release", [RELEASE_0_13], indirect=True)
 
 
 @dataclass

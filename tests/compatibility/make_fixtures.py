@@ -3,7 +3,8 @@
 Usage: python -m tests.compatibility.make_fixtures COMMIT [PART...]
 
 The parts are files (the default), adapters, life_cycle, outbox, keys, hosts, tables, projects,
-team, standbys, pool, sources, in_place, hidden and erased.
+team, standbys, pool, sources, in_place, hidden, erased, plain and packed. For the last release,
+the part files also replaces the snapshot in `interfaces/`.
 
 It needs a Postgres with pgvector on PATH, and a package index for the agent frameworks. The keys in
 the archives are made here and protect nothing.
@@ -33,6 +34,8 @@ from tests.compatibility import (
     key_states,
     life_cycle_states,
     outbox_states,
+    packed_states,
+    plain_states,
     pool_states,
     project_states,
     source_states,
@@ -44,9 +47,10 @@ from tests.compatibility import (
 )
 from tests.compatibility.release import (
     FIXTURES,
+    INTERFACES,
+    LAST_RELEASE,
     PROTOCOL_6,
     PROTOCOL_7,
-    PROTOCOL_8,
     ROOT,
     Build,
     Federation,
@@ -57,9 +61,9 @@ from tests.compatibility.release import (
 from tests.compatibility.walkthrough import hive
 
 
-def save(commit, name, entries):
+def save(folder, name, entries):
     lines = [f"{json.dumps(key)}: {json.dumps(value)}" for key, value in entries.items()]
-    (FIXTURES / commit / f"{name}.json").write_text("{\n" + ",\n".join(lines) + "\n}\n")
+    (folder / f"{name}.json").write_text("{\n" + ",\n".join(lines) + "\n}\n")
 
 
 def record(commit, part, code):
@@ -73,15 +77,20 @@ def record(commit, part, code):
         expected.setdefault(home.name, {})["place"] = Home(home).place().hex()
         (home / "node.log").unlink(missing_ok=True)
     expected["made_at"] = datetime.now(UTC).timestamp()  # noqa: TID251 (tests return to this time)
-    save(commit, "expected" if part == "files" else part, expected)
+    save(FIXTURES / commit, "expected" if part == "files" else part, expected)
     with tarfile.open(FIXTURES / commit / f"{part}.tar.xz", "w:xz") as archive:
         archive.add(".")
 
 
+def save_interfaces(outputs):
+    for part in (surface.commands, surface.settings, surface.api, surface.python, surface.reports):
+        save(INTERFACES, part.__name__, part())
+    shapes = {line: sorted(walkthrough.keys(output)) for line, output in outputs.items()}
+    save(INTERFACES, "json_keys", shapes)
+
+
 def files(commit, code):
-    """Records the interfaces, and keeps the files of the sessions."""
-    for part in (surface.commands, surface.names, surface.signatures, surface.members):
-        save(commit, part.__name__, part())
+    """Keeps the files of the sessions, and the release's examples."""
     if commit == PROTOCOL_6:  # it accepted a rule that can never match; its log must keep loading
         inputs = walkthrough.INPUTS
         inputs["spare.toml"] = inputs["spare.toml"].replace('"org/legal"', '"legal"')
@@ -92,7 +101,6 @@ def files(commit, code):
     expected = {line: each for line, each in outputs.items() if line.startswith(("verify", "keys"))}
     expected |= {home: describe(home) for home in ("acme", "laptop")}
     if commit in since(PROTOCOL_6):
-        save(commit, "api", surface.api())
         expected["postgres"] = copy_to_postgres("ruled")
         expected["ruled"] = describe("ruled")
         expected["reads"] = {
@@ -101,10 +109,8 @@ def files(commit, code):
         expected["token"] = outputs["token create --home ruled --label kept"]["token"]
     if commit in since(PROTOCOL_7):
         expected |= fill_upgraded_home()
-    if commit in since(PROTOCOL_8):
-        save(commit, "reports", surface.reports())
-    shapes = {line: sorted(walkthrough.keys(each)) for line, each in outputs.items()}
-    save(commit, "json_keys", shapes)
+    if commit == LAST_RELEASE:
+        save_interfaces(outputs)
 
     shutil.copytree(code / "examples", "examples")
     for folder in (
@@ -126,7 +132,7 @@ def fill_upgraded_home():
     hive("agent issue leaver --allow org/sealed=remember --home upgraded")
     for name in ("a", "b", "c"):
         hive(f"remember 'Sealed {name}' --agent leaver -n org/sealed/{name} --home upgraded")
-    with patch("hive.node.seals.SEAL_ENTRY_COUNT_MAX", 2):  # instead of 4,097 logs
+    with patch("hive.node.trust.seals.SEAL_ENTRY_COUNT_MAX", 2):  # instead of 4,097 logs
         hive("revoke leaver --reason retired --yes --home upgraded")
     hive("export --namespace org/sealed/a -o sealed.bundle --home upgraded")
     assert b"seal-page" in Path("sealed.bundle").read_bytes()
@@ -196,6 +202,8 @@ PARTS = {
     "in_place": lambda commit, code: in_place_states.store(),
     "hidden": lambda commit, code: hidden_states.store(),
     "erased": lambda commit, code: erased_states.store(),
+    "plain": lambda commit, code: plain_states.store(),
+    "packed": lambda commit, code: packed_states.store(),
 }
 
 
@@ -212,7 +220,7 @@ def describe(home):
 
 def copy_to_postgres(home, name="postgres.sql"):
     """Fills a database, search tables included, and dumps it into the file `name`."""
-    fixture = import_module("hive.cli.bench.fixtures.postgres")
+    fixture = import_module("hive.simulations.benchmarks.fixtures.postgres")
     with fixture.temporary_server() as server:
         with patch.dict(os.environ, HIVE_POSTGRES_URL=server.url()):
             synced = hive(f"postgres sync --home {home}")

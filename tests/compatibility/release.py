@@ -34,6 +34,7 @@ PROTOCOL_13 = "e6d2c3bb"
 RELEASE_0_10 = "fac83305"
 RELEASE_0_11 = "a7b40134"
 RELEASE_0_12 = "99734f41"
+RELEASE_0_13 = "ac375b3a3"
 RELEASES = {
     PROTOCOL_4: 4,
     PROTOCOL_6: 6,
@@ -47,10 +48,13 @@ RELEASES = {
     RELEASE_0_10: 13,
     RELEASE_0_11: 14,
     RELEASE_0_12: 15,
+    RELEASE_0_13: 15,
 }
 """The pinned commits, oldest first, with the newest wire protocol of each."""
+LAST_RELEASE = list(RELEASES)[-1]
 ROOT = Path(__file__).parents[2]
 FIXTURES = Path(__file__).parent / "fixtures"
+INTERFACES = Path(__file__).parent / "interfaces"
 _REAL_TIME_NS = time.time_ns  # noqa: TID251 (the clock that is shifted)
 _MAKE_CONTEXT = TlsContexts._make
 _X509_V_FLAG_NO_CHECK_TIME = 0x200000
@@ -103,6 +107,12 @@ def since(commit):
 def recorded(commit, name):
     """What `make_fixtures.py` recorded from a release."""
     return json.loads((FIXTURES / commit / f"{name}.json").read_bytes())
+
+
+@cache
+def promised(name):
+    """A part of the last release's documented interfaces, as `make_fixtures.py` recorded it."""
+    return json.loads((INTERFACES / f"{name}.json").read_bytes())
 
 
 @cache

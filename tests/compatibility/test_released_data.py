@@ -12,13 +12,13 @@ from tests.support.tiers import first_by_default
 pytestmark = pytest.mark.usefixtures("set_age")
 governed = pytest.mark.parametrize("commit", since(PROTOCOL_6))
 upgraded = pytest.mark.parametrize("commit", since(PROTOCOL_7))
-PROSE = {"time_attested_by"}
+MAY_DIFFER = {"time_attested_by", "needs_upgrade"}  # prose, and formats that switch by themselves
 
 
 def assert_includes(actual, expected, path=""):
     """Like equality, but `actual` may have new keys."""
     if isinstance(expected, dict):
-        for key in expected.keys() - PROSE:
+        for key in expected.keys() - MAY_DIFFER:
             assert key in actual, f"{path}.{key}"
             assert_includes(actual[key], expected[key], f"{path}.{key}")
     elif isinstance(expected, list):

@@ -1,39 +1,38 @@
-"""Commands, JSON keys, routes, tools, Python names and examples of each release still work."""
+"""The documented commands, settings, routes, tools and Python names of the last release remain.
+
+These tests compare names, arguments and result keys. The tests of each feature check behaviour.
+"""
 
 import inspect
-import json
 import pkgutil
 
 import pytest
 
 from tests.compatibility import surface, walkthrough
-from tests.compatibility.release import (
-    CURRENT,
-    PROTOCOL_4,
-    PROTOCOL_6,
-    PROTOCOL_7,
-    PROTOCOL_8,
-    RELEASES,
-    Build,
-    recorded,
-    since,
-)
+from tests.compatibility.release import LAST_RELEASE, Build, promised, unpack
+from tests.support.custody.key_stores import require
 
 # Maps whose keys depend on what the network happened to do before the command ran.
 DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram_drops.")
-# Released attributes that cannot be assigned. The compatibility page gives the reason for each.
-DERIVED = (
-    "AnchorIndex.groups",
-    "Api.verbs",
-    "Disseminator.deadline",
-    "Marks.manifests",
-    "Peer.extensions",
-)
+SLOW = [pytest.mark.slow]
+RELEASE = [pytest.mark.slow, pytest.mark.release]
+EXAMPLES = {
+    "agent_on_its_own": [],
+    "narrow_rights": [],
+    "two_organisations": [],
+    "verify_bundle_offline": [],
+    "keys_in_hardware": SLOW,
+    "knowledge_graph": SLOW,
+    "disputed_finding": RELEASE,
+    "private_statistics": RELEASE,
+    "share_over_mcp": RELEASE,
+    "shared_tasks": RELEASE,
+}
 
 
-def test_commands_accept_the_released_flags_and_require_no_new_ones(commit):
+def test_commands_accept_the_released_flags_and_require_no_new_ones():
     current = surface.commands()
-    for name, old in recorded(commit, "commands").items():
+    for name, old in promised("commands").items():
         new = current[name]
         for kind in ("switches", "options", "repeatable"):
             assert set(old[kind]) <= set(new[kind]), name
@@ -48,19 +47,17 @@ def test_commands_accept_the_released_flags_and_require_no_new_ones(commit):
 def test_commands_routes_and_tools_return_the_released_json_keys(first, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     missing = [
-        f"{commit}: {line}: {key}"
+        f"{line}: {key}"
         for line, output in walkthrough.run(walkthrough.SESSIONS[first]).items()
-        for commit in since(first)
-        for key in sorted(set(recorded(commit, "json_keys")[line]) - walkthrough.keys(output))
+        for key in sorted(set(promised("json_keys")[line]) - walkthrough.keys(output))
         if not key.startswith(DYNAMIC)
     ]
     assert not missing, "\n".join(missing)
 
 
-@pytest.mark.parametrize("commit", since(PROTOCOL_6))
-def test_routes_tools_and_operations_keep_their_arguments_and_results(commit):
+def test_routes_tools_and_operations_keep_their_arguments_and_results():
     current, broken = surface.api(), []
-    for name, old in recorded(commit, "api").items():
+    for name, old in promised("api").items():
         new = current[name]
         # A nested field of a new argument may be required; any other must have been before.
         old_paths = {"", *(fact.partition(":")[0] for fact in old["takes"])}
@@ -77,56 +74,56 @@ def test_routes_tools_and_operations_keep_their_arguments_and_results(commit):
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("commit", since(PROTOCOL_8))
-def test_benchmark_reports_keep_their_json_keys(commit):
+def test_benchmark_reports_keep_their_json_keys():
     current = surface.reports()
-    for name, keys in recorded(commit, "reports").items():
+    for name, keys in promised("reports").items():
         assert set(keys) <= set(current[name]), name
 
 
-def test_public_names_members_and_parameters_still_work():
-    names = {}
-    for commit in RELEASES:
-        for module, members in recorded(commit, "names").items():
-            names[module] = sorted({*names.get(module, ()), *members})
-    given = json.dumps([names, [recorded(commit, "members") for commit in RELEASES]])
-    missing = json.loads(CURRENT.python(surface.__file__, "missing", stdin=given))
-    assert missing == [f"{name} (read-only)" for name in DERIVED], (
-        "add rows to the tables in hive/compat"
-    )
+def test_settings_keep_their_names_and_types():
+    assert promised("settings").items() <= surface.settings().items()
 
 
-@pytest.mark.parametrize(
-    ("commit", "name"), [(each, name) for each in RELEASES for name in recorded(each, "signatures")]
-)
-def test_documented_function_accepts_its_released_arguments(commit, name):
+def test_public_python_names_and_their_members_exist():
+    names = [name for name in promised("python") if "." not in name.partition(":")[2]]
+    current = {member for name in names for member in surface.describe(name)}
+    assert not promised("python").keys() - current
+
+
+def test_public_functions_accept_their_released_arguments():
+    for name, parameters in promised("python").items():
+        if parameters is not None:
+            assert_accepts(name, parameters)
+
+
+def assert_accepts(name, parameters):
     signature = inspect.signature(pkgutil.resolve_name(name))
-    parameters = recorded(commit, "signatures")[name]
-    old = [each for each in parameters if not each[1].startswith("VAR_")]
-    bind = signature.bind if old == parameters else signature.bind_partial
-    for given in (old, [each for each in old if each[2]]):  # all, then only the required ones
+    named = [parameter for parameter in parameters if not parameter[1].startswith("VAR_")]
+    required = [parameter for parameter in named if parameter[2]]
+    kinds = {parameter.kind.name for parameter in signature.parameters.values()}
+    assert {kind for _, kind, _ in parameters if kind.startswith("VAR_")} <= kinds, name
+    for given in (named, required):
         positional = [each for each, kind, _ in given if kind != "KEYWORD_ONLY"]
         keywords = {each: each for each, kind, _ in given if kind == "KEYWORD_ONLY"}
-        bound = bind(*positional, **keywords).arguments
-        named = [each for each, kind, _ in given if kind == "POSITIONAL_OR_KEYWORD"]
-        assert [bound.get(each) for each in named] == named
+        bound = signature.bind(*positional, **keywords).arguments
+        either = [each for each, kind, _ in given if kind == "POSITIONAL_OR_KEYWORD"]
+        assert [bound.get(each) for each in either] == either, name
 
 
-@pytest.mark.parametrize(
-    ("commit", "name"),
-    [
-        (PROTOCOL_4, "agent_on_its_own"),
-        (PROTOCOL_4, "narrow_rights"),
-        (PROTOCOL_4, "two_organisations"),
-        (PROTOCOL_4, "verify_bundle_offline"),
-        *(
-            pytest.param(PROTOCOL_6, name, marks=pytest.mark.slow)
-            for name in ("knowledge_graph", "private_statistics", "share_over_mcp")
-        ),
-        pytest.param(PROTOCOL_7, "disputed_finding", marks=pytest.mark.slow),
-        pytest.param(PROTOCOL_8, "shared_tasks", marks=[pytest.mark.slow, pytest.mark.release]),
-    ],
-)
-def test_released_example_runs_unchanged(files, name):
-    beside_siblings = Build(files / "examples")  # the current hive: this folder has no package
-    assert beside_siblings.python(files / "examples" / f"{name}.py")
+@pytest.fixture(scope="module")
+def examples(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("released")
+    unpack(LAST_RELEASE, "files", folder)
+    return folder / "examples"
+
+
+def test_every_released_example_is_run(examples):
+    assert {path.stem for path in examples.glob("*.py")} == {*EXAMPLES, "local_federation"}
+
+
+@pytest.mark.parametrize("name", [pytest.param(name, marks=EXAMPLES[name]) for name in EXAMPLES])
+def test_released_example_runs_unchanged(examples, name, tmp_path, pytestconfig):
+    if name == "keys_in_hardware":
+        require(pytestconfig, "softhsm2-util")
+    beside_siblings = Build(examples)  # the current hive: this folder has no package
+    assert beside_siblings.python(examples / f"{name}.py", cwd=tmp_path)

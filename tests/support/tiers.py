@@ -23,6 +23,7 @@ RELEASE_CASES = {
         "e6d2c3bb",
         "fac83305",
         "a7b40134",
+        "99734f41",
     ],
     "test_a_lookup_finds_the_true_k_nearest_within_its_latency_bound": ["0-", "5-"],
     "test_a_mutant_is_caught": [
@@ -43,6 +44,7 @@ RELEASE_CASES = {
         "e6d2c3bb",
         "fac83305",
         "a7b40134",
+        "99734f41",
     ],
     "test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else": [
         "eu-commons-",
@@ -74,11 +76,7 @@ RELEASE_CASES = {
         "e6d2c3bb",
         "fac83305",
         "a7b40134",
-    ],
-    "test_released_example_runs_unchanged": [
-        "dcc2cc0-share_over_mcp",
-        "dcc2cc0-private_statistics",
-        "7acadb5",
+        "99734f41",
     ],
     "test_rolling_upgrade_replicates_both_ways": [
         "dcc2cc0",
@@ -91,6 +89,7 @@ RELEASE_CASES = {
         "e6d2c3bb",
         "fac83305",
         "a7b40134",
+        "99734f41",
     ],
     "test_similar_meanings_are_close": ["multilingual"],
     "test_sybils_around_a_key_block_under_one_percent_of_reads": ["150-"],
@@ -104,6 +103,7 @@ RELEASE_CASES = {
         "e6d2c3bb",
         "fac83305",
         "a7b40134",
+        "99734f41",
     ],
     "test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock": ["60"],
 }
