@@ -63,7 +63,8 @@ def plain_backup(session: Session, backup: Path, descriptor: int | None) -> Iter
     from hive.store.backups.encrypted_backup import is_encrypted
 
     if not is_encrypted(backup):
-        warn_ignored("because the backup is not encrypted", "--backup-passphrase-fd")
+        if not session.has_read_secret(descriptor):
+            warn_ignored("because the backup is not encrypted", "--backup-passphrase-fd")
         yield backup
         return
     with decrypted(session, backup, session.secret(descriptor, "Backup passphrase")) as plain:

@@ -9,7 +9,8 @@ import signal
 import subprocess
 import sys
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -137,6 +138,17 @@ def stop_node(session: Session, within: float) -> None:
             return
         time.sleep(_POLL_S)
     raise StateError(f"the node did not stop within {within} s", hint="see node.log in its home")
+
+
+@contextmanager
+def delaying_starts(home: Path) -> Iterator[None]:
+    """Holds the lock that `hive mcp` takes to start the node, so that it waits meanwhile."""
+    lock = os.open(home, os.O_RDONLY)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(lock)
 
 
 def _is_free(lock: Path) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
@@ -16,9 +17,11 @@ from hive.errors import HiveError, StateError
 
 from ..common.backups import BACKUP_FD, plain_backup, staging
 from ..common.command import command
+from ..common.flags import warn_ignored
 from ..common.output import entries, size, table, unbroken
 from ..common.partial_writes import rolled_back
 from ..common.session import Session
+from .restore_keys import KeyBackup, finish_lone_machine, require_no_question
 
 if TYPE_CHECKING:
     from hive.store.lmdb.store import LmdbStore
@@ -30,6 +33,15 @@ if TYPE_CHECKING:
 @click.option(
     "--dry-run", is_flag=True, help="Only try the backup: change nothing, and contact no node."
 )
+@click.option(
+    "--keys",
+    type=click.Path(path_type=Path, dir_okay=False, exists=True),
+    metavar="FILE",
+    help="Also recover the keys from this key backup, and finish the restore of a lone machine.",
+)
+@click.option(
+    "-y", "--yes", is_flag=True, help="With --keys: confirm that nothing was revoked since."
+)
 @BACKUP_FD
 def restore(
     session: Session,
@@ -37,6 +49,8 @@ def restore(
     allow_damage: bool = False,
     backup_passphrase_fd: int | None = None,
     dry_run: bool = False,
+    keys: Path | None = None,
+    yes: bool = False,
 ) -> None:
     """Replace this home's store with a verified backup.
 
@@ -45,8 +59,10 @@ def restore(
     node gets a new identity for its logs before it writes again. An encrypted backup needs its
     passphrase.
 
-    In an empty home the settings are restored too; recover the keys with `hive keys recover`.
-    Importing the same files again adds what the backup lacks, except for forgotten memories.
+    In an empty home the settings are restored too, and --keys recovers the keys. If the lost node
+    was the federation's only one, --keys also asks you to confirm the revocations, retires the
+    former identity, and writes a new key backup beside FILE, with the same passphrase. Without a
+    key backup, use `hive init` and `hive import BACKUP` instead.
 
     A restored node joins the federation when it starts, so test backups with --dry-run. That
     restores into a temporary folder beside the store, and opens it with the home's keys.
@@ -55,22 +71,31 @@ def restore(
     from hive.node.inventory.restoring import restore_files, stage_backup, swap_in_staged
     from hive.store.import_log import ImportLog
 
+    if not keys:
+        warn_ignored("without --keys", "--yes")
+    if session.is_node_running():
+        hint = "stop it first: `hive down`"
+        hint += "; or try the backup in an empty --home, with --keys" if dry_run else ""
+        raise StateError("the node is running", hint=hint)
+    key_backup = KeyBackup(session, keys, backup_passphrase_fd) if keys else None
     if dry_run:
-        if session.is_node_running():
-            session.say("warning: the node runs, so the real run needs `hive down` first")
-        _try_backup(session, directory, allow_damage, backup_passphrase_fd)
+        _try_backup(session, directory, allow_damage, backup_passphrase_fd, key_backup)
         return
     home = session.home
-    if session.is_node_running():
-        raise StateError("the node is running", hint="stop it first: `hive down`")
     with ExitStack() as stack:
         with rolled_back(home):
             home.mkdir(mode=0o700, parents=True, exist_ok=True)
             plain = stack.enter_context(plain_backup(session, directory, backup_passphrase_fd))
+            if key_backup:
+                key_backup.require_match(plain)
+                if not (yes or session.can_ask):
+                    require_no_question(plain)
             compare = partial(_allow_reimport, home, plain)
             contents = stage_backup(
                 home, plain, session.say, allow_damage=allow_damage, compare=compare
             )
+            if key_backup:
+                key_backup.recover(home)
         old = swap_in_staged(home)
         has_history = ImportLog(home).path.exists()
         restore_files(plain, home)
@@ -81,8 +106,15 @@ def restore(
     data = {"home": str(home), "deltas": contents.delta_count, "bytes": contents.file_bytes}
     if warnings := _key_warnings(session):
         data["warnings"] = warnings
+    if key_backup:
+        data |= finish_lone_machine(session, key_backup, is_confirmed=yes)
     restored = f"{entries(contents.delta_count)} ({size(contents.file_bytes)})"
     session.emit(data, unbroken(f"Restored {restored} to {home}."))
+    if not is_keyring(home / "keys"):
+        session.say(
+            "This home has no keys yet. Next: `hive keys recover KEY_BACKUP`. Without a key "
+            f"backup, delete {home}, then run `hive init` and `hive import {directory}`."
+        )
 
 
 def _key_warnings(session: Session) -> list[str]:
@@ -103,7 +135,13 @@ def _key_warnings(session: Session) -> list[str]:
         return [f"the keys were not compared with the backup: {error}"]
 
 
-def _try_backup(session: Session, backup: Path, allow_damage: bool, descriptor: int | None) -> None:
+def _try_backup(
+    session: Session,
+    backup: Path,
+    allow_damage: bool,
+    descriptor: int | None,
+    key_backup: KeyBackup | None,
+) -> None:
     from hive.node.home import Home
     from hive.node.monitoring.backup_trial import try_backup
 
@@ -117,9 +155,18 @@ def _try_backup(session: Session, backup: Path, allow_damage: bool, descriptor: 
             session = replace(session, home=Path(folder))
         plain = stack.enter_context(plain_backup(session, backup, descriptor))
         scratch = stack.enter_context(staging(session.home)) if plain == backup else plain / "trial"
+        scratch.mkdir(mode=0o700)
+        if key_backup:
+            key_backup.require_match(plain)
+            key_backup.recover_temporarily(scratch)
+            passphrase = None
+        elif is_keyring(home.keys):
+            shutil.copytree(home.keys, Home(scratch).keys)
         found = try_backup(plain, home, Home(scratch), passphrase, allow_damage=allow_damage)
     state = "is intact" if found["verified"] else "is damaged"
-    keys = "It opens with this home's keys." if found["keys_checked"] else "No keys were checked."
+    keys = "No keys were checked."
+    if found["keys_checked"]:
+        keys = "It opens with those keys." if key_backup else "It opens with this home's keys."
     verdict = f"The backup {state}, and has {entries(found['deltas'])} ({size(found['bytes'])})."
     counts = table((f"  {name}", f"{count:,}") for name, count in found["namespaces"].items())
     lines = (f"{verdict} {keys}", counts, "Nothing was changed.")

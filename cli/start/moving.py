@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
-import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -32,7 +30,7 @@ from hive.node.orgs.joining import require_usable_invite
 from hive.node.ownership import require_owner
 from hive.trust.capability import ALL_ACTIONS, covers_namespace
 
-from ..common.detached import stop_node
+from ..common.detached import delaying_starts, stop_node
 from ..common.new_node import check_listen, start_node, upgrade_new_home
 from ..common.output import entries, unbroken
 from ..common.progress import bar
@@ -154,7 +152,7 @@ def _move(
             session.say(f"The invite is reusable, so this home moves into {plan.into} instead.")
     plan.must_be_vacant = is_default
     report = _report(plan, switch) | {"federation": switch.new.settings().federation}
-    with _locked(session.home):
+    with delaying_starts(session.home):
         if was_running := session.is_node_running():
             stop_node(session, STORE_WAIT_S)
         try:
@@ -225,7 +223,7 @@ def _finish_again(
         raise StateError(f"this home is already in {where}", hint="use it as it is")
     started: dict[str, Any] = {}
     if not options.is_dry_run:
-        with _locked(session.home):
+        with delaying_starts(session.home):
             switch.finish()
             if options.is_up and not session.is_node_running():
                 started = start_node(session, session.passphrase(switch.old.keys))
@@ -355,14 +353,3 @@ def _resumable() -> Iterator[None]:
         if isinstance(error, HiveError):
             error.hint = f"{error.hint.rstrip('.')}. Nothing is lost: repeat the command to go on"
         raise error from None
-
-
-@contextmanager
-def _locked(home: Path) -> Iterator[None]:
-    """Holds the lock that `hive mcp` takes to start the node, so that it waits for the new one."""
-    lock = os.open(home, os.O_RDONLY)
-    try:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        yield
-    finally:
-        os.close(lock)

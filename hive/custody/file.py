@@ -372,7 +372,8 @@ def require_keyring(directory: Path) -> None:
             raise MissingKey(str(error.strerror), hint=error.hint) from None
         raise MissingKey(
             f"{directory} is not a keyring: it contains neither {MARK} nor a key",
-            hint="recover it with `hive keys recover BACKUP`, or make a new node with `hive init`",
+            hint="recover it with `hive keys recover BACKUP`. Without a key backup, run "
+            "`hive init` in an empty home, and then `hive import` with a backup of the data",
         )
 
 

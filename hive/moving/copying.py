@@ -71,6 +71,8 @@ class Copier:
         """For each expired version that is left out: the old ids that the next one inherits."""
         self._batch: dict[DeltaId, tuple[Delta, Draft]] = {}
         self._place: tuple[Call, str] | None = None
+        self.overtaken_count = 0
+        """The values that `run` did not write, because their keys have later ones."""
 
     async def wait_until_ready(self, *namespaces: str) -> None:
         """Waits until the node knows the federation's current records and these policies.
@@ -221,7 +223,9 @@ class Copier:
             elif delta.header.writer in doubted_writers:
                 delayed.append(Delayed.of_stored(delta, _DOUBTED))
             elif await self._is_overtaken(delta):
-                delayed.append(Delayed.of_stored(delta))
+                self.overtaken_count += 1
+                if self._plan.queues_overtaken_values:
+                    delayed.append(Delayed.of_stored(delta))
                 await self._pass_over(delta)
             else:
                 await self._queue(delta)

@@ -118,6 +118,9 @@ class Offer:
 class Plan:
     """A checked move. The constructor raises a `HiveError` if something would not fit."""
 
+    queues_overtaken_values = True
+    """Whether a value whose key has changed in the new home is kept there, as a refused write."""
+
     def __init__(self, offer: Offer, survey: Survey, into: str, default_agent: str) -> None:
         self.offer = offer
         self.survey = survey

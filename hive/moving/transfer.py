@@ -21,13 +21,11 @@ from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError
 from hive.federation.file import orgs_of
-from hive.importers.local_history import local_histories
-from hive.importers.marks import Marks, marks_file
-from hive.importers.model import destination, parse_destination
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.proofs.bundle import PART_BYTES_MAX, cited_records, needed_records, write_bundle
 from hive.moving.copying import Copier
+from hive.moving.import_history import rename_import_history
 from hive.moving.merging import fit_to_organisation
 from hive.moving.plan import Plan, shared_error
 from hive.moving.revocations import (
@@ -50,7 +48,6 @@ from hive.node.inventory.stored import meta_that_is
 from hive.node.node import Node, running
 from hive.node.presentation import views
 from hive.node.reporting.logs import Log
-from hive.store.import_log import ImportLog
 from hive.trust.capability import covers_namespace
 from hive.trust.revocation import COMPROMISED, RETIRED
 
@@ -73,8 +70,8 @@ async def transfer(
     async with running(
         switch.old, switch.old.settings(), passphrase, is_online=False, log=log
     ) as old:
-        await require_movable(_operator(old))
-        entries, left = await read_own_entries(_operator(old)), list[Delta]()
+        await require_movable(operator_call(old))
+        entries, left = await read_own_entries(operator_call(old)), list[Delta]()
         must_be_vacant = plan.must_be_vacant
         plan = Plan(plan.offer, await survey_of(old, entries), plan.into, plan.default_agent)
         settings = _write_settings(switch.old, switch.new, plan, network)
@@ -94,7 +91,7 @@ async def transfer(
                 _write_settings(switch.old, switch.new, plan, network)
                 copier = Copier(old, new, plan, entries)
                 await copier.wait_until_ready(*plan.destinations)
-            _require_private(new, plan)
+            require_private(new, plan)
             if must_be_vacant:
                 await _require_vacant(new, plan)
             if plan.is_following:
@@ -130,7 +127,7 @@ async def transfer(
         await _copy_tokens(switch.old.path, switch.new.path, agents, plan)
         _keep_revoked_writes(left, switch.old, switch.new)
         _keep_originals(old, entries, switch.new)
-        _keep_import_marks(old, plan, agents)
+        rename_import_history(old, plan, agents)
         switch.commit()  # while the old store is locked, so that no write is left behind
     return plan
 
@@ -145,7 +142,7 @@ def _as_follower(plan: Plan, *, has_default_destination: bool) -> Plan:
     return Plan(offer, plan.survey, into, plan.default_agent)
 
 
-def _operator(node: Node) -> Call:
+def operator_call(node: Node) -> Call:
     return Call(node, SharedState(node), OPERATOR, None, True)
 
 
@@ -153,11 +150,11 @@ async def _with_missed(old: Node, new: Node, plan: Plan, entries: OwnEntries) ->
     """Applies the erasures that the old home had missed, if the organisation has moved here."""
     missed = await Copier(old, new, plan, entries).erasures.missed()
     if any(missed):
-        entries = await read_own_entries(_operator(old), missed)
+        entries = await read_own_entries(operator_call(old), missed)
     Copier(old, new, plan, entries).require_same_move()
     if any(missed) and entries.queued:
         await old.outbox.apply_missed(missed.forgotten, missed.retired)
-        entries = await read_own_entries(_operator(old), missed)
+        entries = await read_own_entries(operator_call(old), missed)
     return entries
 
 
@@ -183,7 +180,7 @@ async def _without_revoked(
     queued = (each.held.delta for each in old.outbox.entries.values())
     if forgets := [x.id for x in queued if x.header.kind == Kind.FORGET and revoked.refuses(x)]:
         await old.outbox.discard(forgets)
-        entries = await read_own_entries(_operator(old), entries.missed)
+        entries = await read_own_entries(operator_call(old), entries.missed)
     left = [each.held.delta for each in entries.queued if revoked.refuses(each.held.delta)]
     for held in filter(None, map(old.store.delta, entries.stored)):
         left += [held.delta] if revoked.cuts_off(held.delta) else []
@@ -239,7 +236,7 @@ def _outside_interest(old: Node, new: Node, plan: Plan) -> tuple[str, ...]:
     )
 
 
-def _require_private(new: Node, plan: Plan) -> None:
+def require_private(new: Node, plan: Plan) -> None:
     """Raises if another organisation can read a destination. The invite does not reveal that."""
     for name in plan.destinations:
         if any(org != new.own.org for org in new.access.receivers(name)):
@@ -319,27 +316,3 @@ def _parts(old: Node, entries: OwnEntries) -> Iterator[list[Delta]]:
         size += len(delta.to_bytes())
     if part:
         yield part
-
-
-def _keep_import_marks(old: Node, plan: Plan, agents: Mapping[str, str]) -> None:
-    """Moves the import history, so that importing again neither duplicates nor revives memories."""
-    histories = local_histories(ImportLog(old.home.path))
-    if not ((file := marks_file(old.home.path)).exists() or histories):
-        return
-    heads = (head for name in old.store.namespaces() for head in old.store.heads(name))
-    with Marks(file) as marks:
-        for history in histories:
-            marks.absorb(history.marks)
-        places = [(head.namespace, head.author.hex()) for head in heads]
-        places += map(
-            parse_destination, marks.destinations()
-        )  # an earlier move may have left no log
-        renamed = [
-            (destination(name, author), destination(plan.namespace(name), agents[author]))
-            for name, author in places
-            if author in agents
-        ]
-        marks.rename(renamed)
-    for history in histories:
-        history.keep_erasures(old.store)
-        history.copy_to(plan.namespace(history.namespace), renamed)

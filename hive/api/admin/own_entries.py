@@ -70,11 +70,17 @@ class OwnEntries:
 
     def moving(self) -> list[Summary]:
         """The stored and queued content that moves."""
+        return list(self.moving_by_id().values())
+
+    def moving_by_id(self) -> dict[DeltaId, Summary]:
         queued = {
             x.id: Summary(x.version.hlc, x.write.namespace, x.write.kind) for x in self.queued
         }
-        kept = (each for id, each in (self.stored | queued).items() if id not in self.erased)
-        return [each for each in kept if each.kind not in PERMANENT_KINDS]
+        return {
+            id: entry
+            for id, entry in (self.stored | queued).items()
+            if id not in self.erased and entry.kind not in PERMANENT_KINDS
+        }
 
 
 async def read_own_entries(call: Call, missed: Missed = NOTHING_MISSED) -> OwnEntries:

@@ -34,6 +34,7 @@ from hive.node.hosts.deliveries import Deliveries
 from hive.node.hosts.projects import Projects
 from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agents import Agents
+from hive.node.identity.records import Identity, find
 from hive.node.identity.renewer import Renewer
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
@@ -159,6 +160,10 @@ class NodeParts:
         self.nursery: trio.Nursery
         self.pool: Pool | None = None
         """Only while a node with the setting `http_pool` is online."""
+
+    def find_identity(self, boot: int) -> Identity:
+        """The identity whose key the keyring has. Raises `StateError` if the store has none."""
+        return find(self.home, self.store, self.keyring, boot)
 
     def request_stop(self) -> None:
         """Sets `stop`. A node of a pool first hands its work over."""

@@ -12,7 +12,6 @@ from hive.node.config import ssh_agent
 from hive.node.home import NODE
 from hive.node.identity.records import (
     federation_of,
-    find,
     is_copied,
     next_boot,
     peer_record,
@@ -46,7 +45,7 @@ def build_peer(node: NodeParts) -> None:
     node.store.apply([boot_write, *marks])
     node.storage.row_epochs = RowEpochs(node.store, node.log)
     node.storage.space = SpaceMeter(node.home, node.store)
-    identity = find(node.home, node.store, node.keyring, boot)
+    identity = node.find_identity(boot)
     node.signers.refresh()
     node.is_copy = identity.is_copy or node.store.is_read_only
     node.peer = _make_peer(node, identity.own)

@@ -209,7 +209,8 @@ class Projects:
                 if other.includes(entry.name):
                     sharing = with_moved(other, sharing, personal)
             carried.append(entry._replace(sharing=sharing))
-        await self._save(carried)
+        names = {entry.name for entry in carried}
+        await self._save([*(own for own in self.entries if own.name not in names), *carried])
 
     def unannounced(self) -> list[str]:
         """The text of each announcement that this person's other nodes still need."""

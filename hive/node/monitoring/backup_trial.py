@@ -28,9 +28,8 @@ from hive.store.backups.backup import opened_backup, restore
 def try_backup(
     backup: Path, home: Home, scratch: Home, passphrase: Passphrase | None, *, allow_damage: bool
 ) -> View:
-    """Restores into `scratch`, and opens the result with a copy of the keys of `home`."""
+    """Restores into `scratch`, and opens the result with the keys that `scratch` has, if any."""
     federation = (home.settings().federation or None) if home.exists else None
-    scratch.path.mkdir(mode=0o700)
     contents = restore(backup, scratch.store, federation=federation, allow_damage=allow_damage)
     restore_files(backup, scratch.path)
     if home.exists and not scratch.exists:
@@ -39,12 +38,11 @@ def try_backup(
         counts = {
             name: sum(head.sequence for head in store.heads(name)) for name in store.namespaces()
         }
-    has_keys = is_keyring(home.keys) and scratch.exists
+    has_keys = is_keyring(scratch.keys) and scratch.exists
     if has_keys:
-        shutil.copytree(home.keys, scratch.keys)
         warnings = _rotation_warnings(scratch, passphrase) + trio.run(_inspect, scratch, passphrase)
     else:
-        warnings = ["no keys were checked: run `hive keys recover` in this home, and repeat this"]
+        warnings = ["no keys were checked: repeat this with `--keys KEY_BACKUP`"]
     return {
         "deltas": contents.delta_count,
         "bytes": contents.file_bytes,

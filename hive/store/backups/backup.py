@@ -38,7 +38,12 @@ from hive.store.lmdb.compaction import copy_entries, sweep
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.erasure.purge import drop_logs, drop_traces
 from hive.store.lmdb.id_index import entry_counts
-from hive.store.lmdb.integrity import mark_directory, require_sound_file, require_sound_pages
+from hive.store.lmdb.integrity import (
+    MARKER_FILE,
+    mark_directory,
+    require_sound_file,
+    require_sound_pages,
+)
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.schema import load_counters
 from hive.store.lmdb.store import (
@@ -176,6 +181,11 @@ def _sweep(copy: Path, config: LmdbStoreConfig, without: Collection[str] = ()) -
     files.replace(again, copy)
 
 
+def is_backup(path: Path) -> bool:
+    """Whether `hive backup` made this folder, with or without encryption."""
+    return is_encrypted(path) or all((path / name).is_file() for name in (DATA_FILE, MARKER_FILE))
+
+
 @contextmanager
 def opened_backup(backup: Path) -> Iterator[LmdbReader]:
     """A reader of a backup whose pages are sound. Its entries are not checked."""
@@ -284,7 +294,8 @@ def _require_federation(federation: str, restored: LmdbReader, backup: Path) -> 
     if all(id.hex() != federation for id, _ in restored.records_by_id()):
         raise StateError(
             f"{backup} and this home belong to different federations",
-            hint="use a backup of this home, or restore into an empty --home",
+            hint=f"`hive import {backup}` adds its memories and links to this home. With its key "
+            "backup, restore it into an empty --home instead",
         )
 
 
