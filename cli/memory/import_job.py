@@ -18,7 +18,6 @@ from hive.errors import ConfigError, StateError
 from hive.node.layout import CONFIG_FILE
 from hive.node.ownership import require_owner
 
-from ..common.builds import is_unknown_to_node
 from ..common.command import F
 from ..common.flags import refuse_flags, typed_flags
 from ..common.output import counted, plain
@@ -28,7 +27,7 @@ from ..common.session import Session
 
 if TYPE_CHECKING:
     from hive.client.client import Client
-    from hive.importers.marks import Marks
+    from hive.importers.earlier import Marks
     from hive.importers.model import Document, Report
     from hive.importers.writing import Importer
 
@@ -206,7 +205,7 @@ class Job:
     @contextmanager
     def connected(self) -> Iterator[tuple[Client, Marks]]:
         from hive.client.client import connect
-        from hive.importers.marks import Marks, marks_file
+        from hive.importers.earlier import Marks, marks_file
 
         if self.url:
             url = self.url.rstrip("/").removesuffix("/mcp")
@@ -282,7 +281,7 @@ class Job:
         present: Iterable[Path],
         has_only_links: bool,
     ) -> dict[str, Importer]:
-        from hive.importers.marks import mark_of
+        from hive.importers.digests import mark_of
         from hive.importers.model import real_path, typed_path
         from hive.importers.origins import by_namespace
         from hive.importers.patience import with_patience
@@ -392,12 +391,7 @@ def _previewed(importers: Sequence[Importer], doubt: str) -> Outcome:
     report = _total(importer.preview.counts() for importer in importers)
     examples: dict[str, list[str]] = {}
     for importer in importers:
-        try:
-            importer.check_dry_run()
-        except ConfigError as error:
-            if not is_unknown_to_node(error):
-                raise
-            report.warnings.append("the node runs an earlier release, so no policy was checked")
+        importer.check_dry_run()
         report.warnings += importer.warnings
         report.missing_sources += importer.missing_sources
         examples = importer.preview.examples() | examples

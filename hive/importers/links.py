@@ -7,7 +7,6 @@ without a valid link and 100,000 invalid links in a row are errors.
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections.abc import Iterator
 from itertools import islice
@@ -24,7 +23,7 @@ from hive.importers.edges.json_graphs import MemoryExport as MemoryExport
 from hive.importers.edges.tables import HEADER_LINE_MAX as HEADER_LINE_MAX
 from hive.importers.model import Document, Item, Origin
 from hive.importers.passages import canonical
-from hive.importers.text import unfenced
+from hive.importers.text import decode, unfenced
 
 FILE_BYTES_MAX: Final = 512 * 1_024 * 1_024
 BATCH_COUNT: Final = 4_096
@@ -57,7 +56,9 @@ class LinkFile:
     ) -> None:
         self._name = name
         sniffing.refuse_binary_formats(name, content)
-        self._text = unfenced(_decode(name, content, encoding))
+        if not encoding and (declared := _XML_ENCODING.match(content)):
+            encoding = declared[1].decode()
+        self._text = unfenced(decode(name, content, encoding))
         self._dates = DateReader(self._text)
         self._counts_faults = counts_faults
         self._inclusive_end = inclusive_end
@@ -194,18 +195,3 @@ def link_argument(fact: Fact) -> dict[str, object]:
         for field, value in pairs
         if value not in ("", OPEN_START, OPEN_END)
     }
-
-
-def _decode(name: str, content: bytes, encoding: str | None) -> str:
-    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    if not encoding and (declared := _XML_ENCODING.match(content)):
-        encoding = declared[1].decode()
-    encoding = encoding or ("utf-16" if is_utf16 else "utf-8")
-    hint = "name the file's encoding, for example `--encoding cp1252`"
-    try:
-        return content.decode(encoding).removeprefix("\ufeff")
-    except LookupError:
-        raise ConfigError(f"unknown encoding {encoding!r}", hint=hint) from None
-    except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
-        raise ConfigError(f"{name}, line {line}: not valid {encoding}", hint=hint) from None

@@ -6,12 +6,10 @@ import json
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from hive.importers.marks import Marks, SharedLines
-from hive.importers.model import parse_destination
+from hive.importers.model import SharedLines
 from hive.memory.deltas.log import State
 from hive.store.import_log import (
     ERASED,
@@ -73,15 +71,13 @@ class LocalHistory:
         for loss, ids in erased.items():
             self.add(ERASED, loss, *ids)
 
-    def copy_to(self, namespace: str, renamed: Iterable[tuple[str, str]]) -> None:
-        """Continues under a new name. `renamed` has the old and new name of each destination."""
-        moved = self
-        if namespace != self.namespace:
-            moved = LocalHistory(self._log, namespace, [])
-            moved._append(self._entries)
-        marks = Marks(None)
-        marks.rename(pair for pair in renamed if parse_destination(pair[0])[0] == self.namespace)
-        marks.share(partial(moved.add, MARKS))
+    def copy_to(self, namespace: str) -> LocalHistory:
+        """Continues under a new name."""
+        if namespace == self.namespace:
+            return self
+        moved = LocalHistory(self._log, namespace, [])
+        moved._append(self._entries)
+        return moved
 
 
 def local_histories(log: ImportLog) -> list[LocalHistory]:

@@ -10,8 +10,7 @@ from itertools import compress
 from hive.errors import ConfigError, NotPermitted, Refused
 from hive.graph.model import Fact
 from hive.importers.model import UNKNOWN_ORIGIN, Caller, Document, Item, Origin
-from hive.importers.rows.history import is_unknown_operation
-from hive.trust.capability import covers_namespace, is_narrower_place
+from hive.trust.capability import is_narrower_place
 
 
 def by_namespace(
@@ -62,7 +61,7 @@ def _checked_namespace(
         )
     place = {"namespace": origin.namespace, "agent": agent}
     try:
-        federation, regions = _writable_place(client, origin.namespace, agent, bool(document.items))
+        federation, regions = _writable_place(client, origin.namespace, agent)
     except (ConfigError, NotPermitted, Refused) as error:
         reason = f"where this agent cannot write ({error})"
     else:
@@ -79,34 +78,9 @@ def _checked_namespace(
     )
 
 
-def _writable_place(
-    client: Caller, namespace: str, agent: str | None, has_texts: bool
-) -> tuple[str, list[str]]:
+def _writable_place(client: Caller, namespace: str, agent: str | None) -> tuple[str, list[str]]:
     """A namespace's federation and regions. Raises if the agent cannot write there."""
     place = {"namespace": namespace, "agent": agent}
-    try:
-        client.call("import_history_add", **place)  # without blocks, it only checks the rights
-    except ConfigError as error:
-        if not is_unknown_operation(error):
-            raise
-        name = client.call("destination", **place)["namespace"]
-        return _place_at_earlier_node(client, name, agent, "remember" if has_texts else "link")
+    client.call("import_history_add", **place)  # without blocks, it only checks the rights
     here = client.call("import_history", **place)
     return here["federation"], here["regions"]
-
-
-def _place_at_earlier_node(
-    client: Caller, namespace: str, agent: str | None, right: str
-) -> tuple[str, list[str]]:
-    """The same from a node before release 0.9. A policy replaces the setting `residency`."""
-    grants = client.call("capabilities", agent=agent)["grants"]
-    prefixes = (grant["prefix"] for grant in grants if right in grant["actions"])
-    if not any(covers_namespace(prefix, namespace) for prefix in prefixes):
-        raise NotPermitted(f"it lacks the right `{right}`", hint="see `hive agent list`")
-    status = client.call("status")
-    shown = client.call("policy_show", namespace=namespace)
-    if any(policy["settings"].get("regions") for policy in shown["policies"]):
-        return status["federation"]["id"], shown["effective"]["regions"]
-    settings = status["store"]["residency"].items()
-    bounds = (regions for prefix, regions in settings if covers_namespace(prefix, namespace))
-    return status["federation"]["id"], min(bounds, key=len, default=[])

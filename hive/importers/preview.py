@@ -46,12 +46,6 @@ class Preview:
     def new_values(self) -> Iterator[tuple[Document, Item | Fact]]:
         for change in self._changes.all:
             yield from ((change.document, row.value) for row in change.new_rows)
-        yield from self.unplanned_links()
-
-    def unplanned_links(self) -> Iterator[tuple[Document, Fact]]:
-        """All links, if the node is too old to say which of them it has."""
-        for document in self._documents if self._history.unsupported else ():
-            yield from ((document, fact) for fact in document.links)
 
     def counts(self) -> Report:
         """Without entities and the links between memories."""
@@ -59,7 +53,7 @@ class Preview:
 
     @cached_property
     def _counts(self) -> Report:
-        report = Report(links=sum(1 for _ in self.unplanned_links()))
+        report = Report()
         for change in self._changes.all:
             rows = change.plan
             report.outdated += len(rows.outdated)

@@ -12,12 +12,11 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
 from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from hive.api.calls.arguments import SUBSTRING_COUNT_MAX, VERSION_ID_COUNT_MAX
-from hive.errors import ConfigError, NotFound, StoreDamaged
+from hive.errors import NotFound, StoreDamaged
 from hive.importers.model import FIELDS, Caller, Document, Item
 from hive.importers.target import Target
 from hive.memory.deltas.metadata import encode_metadata
@@ -135,8 +134,6 @@ class StoredVersions:
                 if "rows" not in page:
                     return None
                 found.update(zip(page["rows"], map(_stored, page["versions"]), strict=True))
-        except ConfigError:  # a node before release 0.6
-            return None
         except StoreDamaged:  # `all` fails too, unless the damage is in somebody else's log
             return None
         return found
@@ -154,8 +151,7 @@ class StoredVersions:
     def _page(self, **arguments: Any) -> dict[str, Any]:
         arguments["agent"] = self._target.author
         if authors := self._target.former_authors:
-            with suppress(ConfigError):  # a node before release 0.7 lacks the argument
-                return self._client.call("authored", reissues_of=authors, **arguments)
+            arguments["reissues_of"] = authors
         return self._client.call("authored", **arguments)
 
 

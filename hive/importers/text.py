@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import codecs
 import re
 import unicodedata
 from collections.abc import Iterator
 from itertools import groupby
 from typing import Final
 
+from hive.decoding import decode_text, line_of
 from hive.errors import ConfigError
 from hive.memory.deltas.bodies import TEXT_BYTES_MAX
 
@@ -16,25 +16,24 @@ PIECE_CHARACTERS: Final = 2_000
 """Text that has to be split is split into small parts, so that a hit fits in a prompt."""
 ENCODING_HINT: Final = "name the file's encoding, for example `--encoding cp1252`"
 _LINE_END: Final = re.compile(r"\r\n?|\n")
-_BYTE_ORDER_MARKS: Final = {
-    "UTF-8": (codecs.BOM_UTF8,),
-    "UTF-32": (codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE),  # first: it starts like UTF-16's
-    "UTF-16": (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE),
-}
 
 
-def decode(name: str, content: bytes, encoding: str | None = None) -> str:
-    """Decodes by the byte order mark, else by `encoding`, else as UTF-8."""
-    marked = (each for each, marks in _BYTE_ORDER_MARKS.items() if content.startswith(marks))
-    encoding = next(marked, encoding or "UTF-8")
+def decode(
+    name: str, content: bytes, encoding: str | None = None, *, keeps_damage: bool = False
+) -> str:
+    """Decodes by the byte order mark, else by `encoding`, else as UTF-8.
+
+    With `keeps_damage`, null bytes stay, and bytes that are not UTF-8 become lone surrogates.
+    """
     try:
-        text = content.decode(encoding).removeprefix("\ufeff")
+        text = decode_text(content, encoding, "surrogateescape" if keeps_damage else "strict")
     except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
-        raise ConfigError(f"{name}:{line} is not {encoding}", hint=ENCODING_HINT) from None
+        expected = error.encoding.upper() if error.encoding.startswith("utf") else encoding
+        message = f"{name}:{line_of(error)} is not {expected}"
+        raise ConfigError(message, hint=ENCODING_HINT) from None
     except (LookupError, UnicodeError):
         raise ConfigError(f"unknown encoding {encoding!r}", hint=ENCODING_HINT) from None
-    if text.count("\0") > max(1, len(text) // 4):
+    if not keeps_damage and text.count("\0") > max(1, len(text) // 4):
         raise ConfigError(
             f"{name} is binary, or UTF-16 without a byte order mark",
             hint="if it is text, try `--encoding utf-16-le`",

@@ -7,14 +7,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hive.errors import ConfigError
+from hive.importers.earlier import Marks, target_of
 from hive.importers.files import fingerprint_of, read_bytes
-from hive.importers.marks import Marks
 from hive.importers.model import Report, real_path, typed_path
 from hive.importers.rows.change import Change
 from hive.importers.rows.history import Fingerprint, History
 from hive.importers.rows.sources import Sources
 from hive.importers.scope import Scope
-from hive.importers.target import Target
 from hive.store.import_history import hash_path
 
 if TYPE_CHECKING:
@@ -40,7 +39,7 @@ def unchanged_files(
         return {}
     found = client.call("destination", namespace=namespace, agent=agent)
     history = History(client, found)
-    sources = Sources(history, Target.of(found, marks), Scope())
+    sources = Sources(history, target_of(found, history, marks), Scope())
     same = {
         file: source.id
         for file, name in files.items()

@@ -1,4 +1,4 @@
-"""The file behind `hive.importers.marks`: its lock, its rewriting, and how it hides names.
+"""The file behind an old import history: its lock, its rewriting, and how it hides names.
 
 A file's name can be personal data, and no erasure could tell which names are. So the history has
 only digests of paths and names. Releases 0.2 to 0.5 wrote them in plain text; opening the file

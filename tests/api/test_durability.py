@@ -7,8 +7,8 @@ import pytest
 import trio
 
 from hive.errors import NotYetDurable, Refused
+from hive.importers.earlier import Marks
 from hive.importers.files import read
-from hive.importers.marks import Marks
 from hive.importers.writing import Importer
 from hive.node.home import Home, initialise
 from hive.protocol.durability.commands import BackendCommitted

@@ -92,7 +92,7 @@ EXEMPTIONS = {
         "hive/protocol/policy/handover.py",
     ],
     "It reads a file or an answer that has already left a node, or deltas that it made itself.": [
-        *("hive/client/signing/", "hive/importers/restoring.py", "cli/demo/intruder.py"),
+        *("hive/client/signing/", "hive/importers/earlier/restoring.py", "cli/demo/intruder.py"),
     ],
 }
 """By reason, the modules and packages that read bodies around the gate."""

@@ -51,7 +51,7 @@ def test_a_quote_in_tsv_is_text_and_unknown_columns_are_reported():
         (HEADER + "a,r,b,,,c", "line 2: more than 5"),
         (HEADER + "a,,b", "line 2: relation"),
         (HEADER + 'a,r,"b\nc,r,d', "line 2: invalid CSV"),
-        (HEADER + "\xe9,r,b", "line 2: not valid utf-8"),
+        (HEADER + "\xe9,r,b", ":2 is not UTF-8"),
         ('\n{"subject": "a", "relation": "r"}', "line 2: object"),
         ('{"subject": "\\ud800", "relation": "r", "object": "b"}', "line 1: subject"),
         ('[{"subject": []}]', "link 1: subject"),

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import trio
 
+from hive.importers.earlier import Marks, marks_file
 from hive.importers.files import read
-from hive.importers.marks import Marks, marks_file
 from hive.importers.writing import Importer
 from tests.moving.test_moving import LAPTOP, OFFICE, follow, move
 from tests.support.importers.spaces import run, write

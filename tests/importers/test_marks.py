@@ -9,10 +9,11 @@ from click.testing import CliRunner
 from cli.main import main
 from hive import connect, initialise
 from hive.errors import StateError
+from hive.importers.digests import mark_of
+from hive.importers.earlier.marks import Manifest, Marks, marks_file
 from hive.importers.hashed_paths import PathFinder
-from hive.importers.marks import Manifest, Marks, mark_of, marks_file
 from hive.store.import_history import HistoryFile, hash_path
-from tests.support.importers.spaces import earlier_node
+from tests.support.importers.marks import as_release_8, ask, record, rewrite_as_release_5, take
 
 
 def run(home, *words):
@@ -25,21 +26,13 @@ def files_with(folder, text):
     return [x.name for x in folder.rglob("*") if x.is_file() and text.encode() in x.read_bytes()]
 
 
-def rewrite_as_release_5(home):
-    with Marks(path := marks_file(home)) as marks:
-        lines = [f"= {each}\n" for each in marks.taken]
-        lines += [f"@ {json.dumps(each)}\n" for each in marks.manifests.values()]
-    path.write_text("".join(lines) + '@ ["torn", "/Schmidt')
-    assert "Anna Schmidt.md" in path.read_text()
-
-
 @pytest.fixture
 def home(tmp_path):
     initialise(home := tmp_path / "home", upgraded=True)
     (folder := tmp_path / "ward of Schmidt").mkdir()
     (folder / "Anna Schmidt.md").write_text("Has diabetes.\n")
     (folder / "Bo.md").write_text("The gate closes at nine.\n")
-    with earlier_node():
+    with as_release_8():
         run(home, "import", folder)
     return home
 
@@ -85,11 +78,11 @@ def test_a_history_of_many_edits_shrinks_and_stays_locked(tmp_path):
     path, keys = tmp_path / "taken.marks", [mark_of(n) for n in range(1_000)]
     path.write_text('+ passage key\n* ["interrupted"]\n')
     with Marks(path) as marks:
-        marks.ask(keys)
-        marks.take(keys[1:])
+        ask(marks, keys)
+        take(marks, keys[1:])
         marks.rename([("old", "new")])
         for count in range(990, 1_001):
-            marks.record([Manifest("old", "/a.md", ["a.md"], keys[:count])])
+            record(marks, Manifest("old", "/a.md", ["a.md"], keys[:count]))
     before = path.stat().st_size
     with Marks(path), pytest.raises(StateError, match="another import"):
         Marks(path)

@@ -8,8 +8,8 @@ import pytest
 
 from hive import connect
 from hive.errors import StateError
+from hive.importers.earlier import Marks
 from hive.importers.files import read
-from hive.importers.marks import Marks
 from hive.importers.writing import Importer
 from tests.compatibility.release import Federation
 from tests.support.importers.spaces import run, write

@@ -8,7 +8,6 @@ from click.testing import CliRunner
 
 from cli.main import main
 from hive import connect
-from hive.client.client import Client
 from hive.errors import ConfigError, NotPermitted, Refused
 from hive.store.import_log import Block, ImportLog, Stamp
 from tests.support.importers.spaces import run, write
@@ -111,18 +110,10 @@ def test_a_torn_block_hides_no_other(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "words", [("a.jsonl",), ("old.jsonl",), ("d.txt",), ("kg", "b.jsonl"), ("kg", "c.graphml")]
+    "words", [("a.jsonl",), ("d.txt",), ("kg", "b.jsonl"), ("kg", "c.graphml")]
 )
-def test_an_export_returns_to_its_namespaces_or_is_refused(served, words, monkeypatch):
-    def earlier_node(client, verb, **arguments):
-        if verb.startswith("import_"):
-            raise ConfigError(f"unknown operation {verb!r}")
-        return call(client, verb, **arguments)
-
-    call = Client.call
+def test_an_export_returns_to_its_namespaces_or_is_refused(served, words):
     *group, name = words
-    if name == "old.jsonl":
-        monkeypatch.setattr(Client, "call", earlier_node)
     client = served.operator
     text = f"Dora of {name}"
     spaces = [f"commons/{name[0]}", f"home/{name[0]}"]

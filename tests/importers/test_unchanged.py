@@ -31,14 +31,13 @@ def client(opened):
 
 @pytest.fixture
 def load(opened, monkeypatch):
-    """Imports through the open client. In `home/old`, the node answers as release 0.5 does."""
+    """Imports through the open client. In `home/old`, it reads the agent's whole log."""
     home, client = opened
     call = type(client).call
 
-    def older_call(self, verb, **arguments):
-        is_new = verb == "versions_gone" or "containing" in arguments
-        if is_new and arguments["namespace"].startswith("home/old"):
-            raise ConfigError(f"{verb}: unknown argument")
+    def unnarrowed_call(self, verb, **arguments):
+        if "containing" in arguments and arguments["namespace"].startswith("home/old"):
+            return {"versions": [], "cursor": ""}  # the node's answer if it does not search
         return call(self, verb, **arguments)
 
     def load(path, namespace, *options):
@@ -47,7 +46,7 @@ def load(opened, monkeypatch):
         assert done.exit_code == 0, (done.output, done.exception)
         return json.loads(done.stdout)
 
-    monkeypatch.setattr(type(client), "call", older_call)
+    monkeypatch.setattr(type(client), "call", unnarrowed_call)
     monkeypatch.setattr(Session, "client", lambda self: nullcontext(client))
     return load
 
@@ -112,7 +111,7 @@ def content_for(name, numbers):
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_random_edits_give_the_same_memories_as_with_an_older_node(load, client, tmp_path, seed):
+def test_random_edits_give_the_same_memories_as_with_the_whole_log(load, client, tmp_path, seed):
     def memories(namespace):
         return sorted((x["text"], x["source"], x["id"]) for x in client.memories(prefix=namespace))
 

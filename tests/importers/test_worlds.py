@@ -8,9 +8,9 @@ import pytest
 import trio
 
 from hive.errors import TransportError
+from hive.importers.earlier import Marks
 from hive.importers.files import read
 from hive.importers.links import LinkFile
-from hive.importers.marks import Marks
 from hive.importers.scope import Scope
 from hive.importers.writing import Importer
 from hive.wire.randomness import Stream

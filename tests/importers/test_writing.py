@@ -2,12 +2,12 @@ import pytest
 
 from hive import connect, initialise
 from hive.errors import NotPermitted, Refused
-from hive.importers.marks import Marks
+from hive.importers.earlier import Marks
 from hive.importers.model import Item
 from hive.importers.writing import Importer
 from hive.node import config
 from tests.importers.products.helpers import lines
-from tests.support.importers.spaces import earlier_node
+from tests.support.importers.marks import as_release_8
 
 
 def test_a_file_that_an_earlier_release_imported_is_neither_duplicated_nor_revived(
@@ -18,7 +18,7 @@ def test_a_file_that_an_earlier_release_imported_is_neither_duplicated_nor_reviv
         content = lines({"text": "a", "yard": "east"}, {"text": "b", "yard": "west"})
         earlier = parsed("a.jsonl", content)
         earlier.items = [Item(item.text, item.source) for item in earlier.items]
-        with earlier_node():
+        with as_release_8():
             Importer(client, marks, [earlier]).run()
         assert Importer(client, marks, [parsed("a.jsonl", content)]).run().updated == 2
         assert sorted(each["metadata"]["yard"] for each in client.memories()) == ["east", "west"]
@@ -27,7 +27,7 @@ def test_a_file_that_an_earlier_release_imported_is_neither_duplicated_nor_reviv
         chat = [{"title": "t", "mapping": {"a": {"message": {"content": {"parts": [text]}}}}}]
         earlier = parsed("b.json", chat)
         earlier.items = [Item(text, item.source) for item in earlier.items]
-        with earlier_node():
+        with as_release_8():
             Importer(client, marks, [earlier]).run()
         client.forget_matching(contains="Frost")
         assert Importer(client, marks, [parsed("b.json", chat)]).run().forgotten == 1

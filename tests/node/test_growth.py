@@ -5,7 +5,6 @@ import json
 import pytest
 
 from hive import connect, initialise
-from hive.errors import ConfigError
 from hive.importers.exporting import export_lines
 from hive.node.erasure.eraser import Eraser
 from hive.node.home import Home
@@ -66,12 +65,7 @@ def test_the_consistency_check_finds_damage_in_the_middle_of_a_block(home, tmp_p
         assert [each.table for each in check(store)] == [table]
 
 
-def test_an_export_reads_each_row_twice_and_equals_that_of_an_older_node(home, monkeypatch):
-    def older_list(self, **options):
-        if "brief" in options:
-            raise ConfigError("list: unknown argument 'brief'")
-        return self.call("list", **options)
-
+def test_an_export_reads_each_row_twice(home):
     with connect(home.path) as client:
         for text in ("Ended", "Ended, then tagged"):
             client.call("kg_invalidate", id=(id := client.remember(text)["id"]))
@@ -82,8 +76,6 @@ def test_an_export_reads_each_row_twice_and_equals_that_of_an_older_node(home, m
         brief, full = (client.list(brief=each)["memories"] for each in (True, False))
         for one, other in zip(brief, full, strict=True):
             assert one.items() <= (other | {"chain": []}).items()
-        monkeypatch.setattr(type(client), "list", older_list)
-        assert export == export_lines(client)
     assert COUNT <= len(rows) < 2.25 * COUNT  # once to list it, and once to look for damage
     assert sum("valid_until" in json.loads(each) for each in export.lines) == 2
 

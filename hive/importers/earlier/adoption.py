@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from hive.importers.earlier.destinations import DestinationMarks
+from hive.importers.earlier.marks import Manifest, Marks, marks_of, undated_key_of
 from hive.importers.earlier.matching import Match, Matcher
 from hive.importers.earlier.stored import MarkedVersions
-from hive.importers.marks import Manifest, Marks, key_of, marks_of, undated_key_of
 from hive.importers.model import Caller, Document, Item
 from hive.importers.rows.change import Change
 from hive.importers.rows.changes import Changes
@@ -32,16 +33,19 @@ class MarksAdoption:
         self, client: Caller, history: History, target: Target, marks: Marks, changes: Changes
     ) -> None:
         self._history = history
-        self._target = target
+        records = DestinationMarks(marks, target.namespace, target.author, target.namespaces)
         self._marks = marks
         self._changes = changes
-        self._where = target.record
-        self._versions = MarkedVersions(client, target, marks)
+        self._where = records.record
+        self._other_records = records.other_records
+        self._versions = MarkedVersions(client, target, marks, self._where)
         self._adopted: list[Manifest] = []
         self._chains = VersionChains([])
         self._left_behind: set[str] = set()
 
     def adopt(self) -> None:
+        if not self._marks.taken:
+            return
         changes = self._changes
         vanished = [
             manifest
@@ -67,17 +71,9 @@ class MarksAdoption:
         self._adopted += vanished
 
     def finish(self) -> None:
-        """A node before release 0.9 keeps no history, so an import into it still leaves marks."""
-        if not self._history.unsupported:
-            self._marks.clear(self._adopted)
-            self._marks.share(self._history.add_marks)
-            self._history.save()
-            return
-        for document in (change.document for change in self._changes.texts if change.document.name):
-            marks = {mark for item in document.items for mark in marks_of(self._where, item)}
-            self._marks.take(sorted(marks - self._marks.taken))
-            keys = [key_of(self._where, item) for item in document.items]
-            self._marks.record([Manifest(self._where, document.location, [document.name], keys)])
+        self._marks.clear(self._adopted)
+        self._marks.share(self._history.add_marks)
+        self._history.save()
 
     def _manifest(self, document: Document) -> Manifest | None:
         manifest = self._marks.manifest_for(self._where, document)
@@ -98,7 +94,7 @@ class MarksAdoption:
         )
 
     def _has_mark(self, item: Item) -> bool:
-        records = (self._where, *self._target.other_records)
+        records = (self._where, *self._other_records)
         return any(mark in self._marks.taken for where in records for mark in marks_of(where, item))
 
     def _compare(
@@ -107,7 +103,7 @@ class MarksAdoption:
         """Matches against the related versions if they suffice, or else against all."""
         documents = [change.document for change in changes]
         is_named = any(document.named_location for document in documents)
-        needs_all = is_named or vanished or self._target.other_records
+        needs_all = is_named or vanished or self._other_records
         if not needs_all and (related := self._versions.related_to(documents)) is not None:
             matcher, matches = self._match(changes, related)
             is_certain = not any(match.has_erased_passages for match in matches)
@@ -126,7 +122,7 @@ class MarksAdoption:
         documents = [change.document for change in changes]
         matcher, *other_matchers = (
             Matcher(record, self._marks, stored, documents, self._left_behind)
-            for record in (self._where, *self._target.other_records)
+            for record in (self._where, *self._other_records)
         )
         matches = []
         for document in documents:

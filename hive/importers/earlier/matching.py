@@ -15,10 +15,10 @@ from dataclasses import field, replace
 from functools import cached_property
 
 from hive.importers.earlier.first_release import released_items
+from hive.importers.earlier.marks import Manifest, Marks, key_of, marks_of, undated_key_of
 from hive.importers.earlier.passages import Edit, ErasedPassages
 from hive.importers.earlier.renames import Renames
 from hive.importers.hashed_paths import PathFinder, suffixes_of
-from hive.importers.marks import Manifest, Marks, key_of, marks_of, undated_key_of
 from hive.importers.model import Document, Edits, Item, real_path
 from hive.importers.rows.edits import find_edits
 from hive.importers.stored import Stored

@@ -19,7 +19,8 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from hive.importers.marks import Marks, mark_of
+from hive.importers.digests import mark_of
+from hive.importers.earlier.marks import Marks
 from hive.importers.model import HEADING_SEPARATOR, Document, Item
 from hive.importers.passages import canonical, possible_passages, split_headings
 

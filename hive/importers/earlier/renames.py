@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Set
 from typing import Final, NamedTuple
 
-from hive.importers.marks import Manifest
+from hive.importers.earlier.marks import Manifest
 from hive.importers.model import Document, Item
 from hive.importers.passages import possible_passages
 from hive.store.import_history import hash_name

@@ -12,8 +12,8 @@ from heapq import nlargest
 from typing import Final
 
 from hive.importers.earlier.first_release import released_items
+from hive.importers.earlier.marks import Marks
 from hive.importers.earlier.passages import passage_mark
-from hive.importers.marks import Marks
 from hive.importers.model import Caller, Document, Item
 from hive.importers.passages import possible_passages
 from hive.importers.stored import POSITION, StoredVersions
@@ -24,10 +24,10 @@ SAMPLE_COUNT: Final = 3
 
 
 class MarkedVersions(StoredVersions):
-    def __init__(self, client: Caller, target: Target, marks: Marks) -> None:
+    def __init__(self, client: Caller, target: Target, marks: Marks, where: str) -> None:
         super().__init__(client, target)
         self._marks = marks
-        self._where = target.record
+        self._where = where
 
     def _is_new(self, document: Document) -> bool:
         return self._marks.manifest_for(self._where, document) is None

@@ -9,6 +9,7 @@ from itertools import islice
 from types import ModuleType
 from typing import Any, Final
 
+from hive.decoding import decode_text
 from hive.importers.formats.json_values import values_of
 from hive.importers.model import Document
 from hive.importers.products import claude_code, codex, gemini
@@ -35,6 +36,10 @@ def reader_of_lines(text: str) -> ModuleType | None:
     lines = islice(filter(str.strip, lines_with_ends(text)), PREAMBLE_COUNT_MAX)
     likely = (line for line in lines if any(each in line for each in _MARKERS))
     return reader_of(value for line in likely for value in _values(line) or ())
+
+
+def is_transcript(content: bytes) -> bool:
+    return reader_of_lines(decode_text(content, errors="replace")) is not None
 
 
 def records_of(document: Document, text: str) -> Iterator[tuple[str, dict[str, Any]]]:

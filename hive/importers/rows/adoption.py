@@ -12,10 +12,11 @@ from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
+from hive.batches import batched
 from hive.errors import NotFound
 from hive.graph.model import Fact
 from hive.importers.model import Caller
-from hive.importers.rows.history import History, Kind, Source, chunks
+from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import link_row, possible_contents
 from hive.importers.rows.planning import Action, Event, Record, Row, State
 from hive.importers.rows.sketches import event_for
@@ -117,7 +118,7 @@ class Adoption:
         by_id = {self._history.current_id(record.last.id): record for record in records}
         return {
             by_id[link.id]: link
-            for ids in chunks(list(by_id), VERSION_ID_COUNT_MAX)
+            for ids in batched(list(by_id), VERSION_ID_COUNT_MAX)
             for link in self._links(versions=ids)
         }
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from hive.batches import batched_by_size
 from hive.errors import ConfigError, DeltaTooLarge, NotFound, NotPermitted, Refused
 from hive.importers.model import BATCH_BYTES_MAX, Caller
 from hive.importers.patience import OUTAGE_REASONS
@@ -37,7 +38,8 @@ def send_edits(
     done_count = 0
     count_max = EDIT_BATCH_COUNT
     while done_count < len(edits):
-        items = _within_size(edits[done_count : done_count + count_max])
+        pending = (edit.arguments for edit in edits[done_count : done_count + count_max])
+        items = next(batched_by_size(pending, _size_of, BATCH_BYTES_MAX))
         ids = _send_batch(client, verb, items, agent) if len(items) > 1 else []
         yield from ids
         done_count += len(ids)
@@ -51,11 +53,7 @@ def send_edits(
 def _send_batch(
     client: Caller, verb: str, items: Sequence[Mapping[str, Any]], agent: str
 ) -> list[str]:
-    """No ids if the batch was refused whole. A single call finds out which edit is at fault.
-
-    A node before release 0.12 lacks the operation. It answers `NotFound` over HTTP, and
-    `ConfigError` on its control socket.
-    """
+    """No ids if the batch was refused whole. A single call finds out which edit is at fault."""
     try:
         return list(client.call(_BATCH_VERBS[verb], items=items, agent=agent)["ids"])
     except (ConfigError, DeltaTooLarge, NotFound, NotPermitted):
@@ -66,12 +64,5 @@ def _send_batch(
         return []
 
 
-def _within_size(edits: Sequence[Edit]) -> list[Mapping[str, Any]]:
-    items: list[Mapping[str, Any]] = []
-    size = 0
-    for arguments, _ in edits:
-        size += len(arguments.get("text", "").encode()) + len(str(arguments.get("metadata", "")))
-        if items and size > BATCH_BYTES_MAX:
-            break
-        items.append(arguments)
-    return items
+def _size_of(arguments: Mapping[str, Any]) -> int:
+    return len(arguments.get("text", "").encode()) + len(str(arguments.get("metadata", "")))

@@ -10,7 +10,7 @@ from typing import Final
 
 from hive.errors import ConfigError, NotFound
 from hive.graph.model import Fact
-from hive.importers.marks import Marks, key_of, link_mark, undated_key_of
+from hive.importers.digests import link_mark
 from hive.importers.model import Caller, Document, Edits, Item, Options, real_path
 from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.change import Change
@@ -63,7 +63,6 @@ class Changes:
         client: Caller,
         history: History,
         target: Target,
-        marks: Marks,
         options: Options,
         scope: Scope,
     ) -> None:
@@ -75,7 +74,6 @@ class Changes:
         self._admitted_places = set(options.admitted)
         self._stored_names: dict[str, str | None] = {}
         self._target = target
-        self._marks = marks
         self._options = options
         self.sources = Sources(history, target, scope)
         self.missing = MissingSources(history, self.sources, scope)
@@ -97,7 +95,7 @@ class Changes:
 
     def add(self, document: Document) -> None:
         has_links = document.links or self.sources.known(self._link_kind, document)
-        if has_links and not self._history.unsupported:
+        if has_links:
             rows = list(map(link_row, document.links))
             before = self.sources.known(self._link_kind, document)
             before = before or next(
@@ -260,13 +258,9 @@ class Changes:
         stored = self._versions.all() if related is None else related
         left_behind = set(self._versions.left_behind(stored))
         stored = [version for version in stored if version.id not in left_behind]
-        adoption = TextAdoption(self._history, self.adoption, stored, self._has_mark)
+        adoption = TextAdoption(self._history, self.adoption, stored, self._target.earlier.has_item)
         for change in changes:
             adoption.adopt(change)
-
-    def _has_mark(self, item: Item) -> bool:
-        where = self._target.record
-        return not self._marks.taken.isdisjoint((key_of(where, item), undated_key_of(where, item)))
 
     def _plan(self, change: Change, withheld: Mapping[str, Reason] | None = None) -> None:
         change.plan = plan_rows(
@@ -295,7 +289,7 @@ class Changes:
         name = change.document.name
         if source.id in self._history.sources and source.id not in self._history.checked:
             self.adoption.adopt_later_links(source, name, change.rows)
-        if source.id not in self._history.sources and self._marks.taken:
+        if source.id not in self._history.sources and self._target.earlier.exists:
             change.erased_earlier = {row.value for row in change.rows if self._is_marked(row)}
         self._plan(change)
         if self.adoption.adopt_links(source, name, self._maybe_stored(change)):
@@ -303,10 +297,9 @@ class Changes:
         self._withhold(change, erasures)
 
     def _is_marked(self, row: Row) -> bool:
-        """Whether an earlier release imported the link, which is erased unless it is adopted."""
+        """Whether an old history lists the link, which is erased unless it is adopted."""
         assert isinstance(row.value, Fact)
-        records = (self._target.record, *self._target.other_records)
-        return any(link_mark(where, row.value) in self._marks.taken for where in records)
+        return self._target.earlier.has_statement(row.value, link_mark)
 
     def _choose_endings(self, change: Change) -> None:
         """A link stays if its row is still there, but invalid."""
@@ -387,7 +380,7 @@ class Changes:
             self._pair_earlier_rows(change)
             if change.has_moved:
                 self._split_doubtful_updates(change)
-            if "supersede" not in self._history.denied and not self._history.unsupported:
+            if "supersede" not in self._history.denied:
                 change.find_stale(lacks_cells=self._lacks_cells(change))
         if self._options.sync or (change.is_note and is_lasting):
             change.ended = plan.outdated

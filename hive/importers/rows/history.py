@@ -7,7 +7,7 @@
     earlier  pairs of ids: a row without an id, and an earlier one of the same record
     erasure  what forgets have erased (`hive.store.erased_passages`). Only the node reads it
     recheck  the history came from a backup: the store may have imports that the history lacks
-    marks    lines of `marks`, the history of releases before 0.10
+    marks    lines of an old history (`hive.importers.earlier`)
     columns  digests of a table's column names
     file     what recognises a source's file after a rename (`renames.file_id`)
     folder   the hashed location of the imported folder that a table is in
@@ -33,12 +33,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from enum import StrEnum, auto
 from itertools import islice
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
-from hive.errors import ConfigError, StateError
-from hive.importers.marks import Marks, SharedLines
-from hive.importers.model import Caller
+from hive.batches import batched
+from hive.errors import StateError
+from hive.importers.model import Caller, SharedLines
 from hive.importers.rows.authority import Authority
 from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Event, Loss, Record, State, join_records, records_of
@@ -65,7 +65,6 @@ from hive.store.import_log import (
     is_id,
 )
 
-T = TypeVar("T")
 EARLIER_PAIR_COUNT_MAX: Final = 256
 """The node reads such an entry only if it is a single block."""
 REQUEST_COUNT_MAX: Final = 16
@@ -117,10 +116,6 @@ class Batch(NamedTuple):
     events: list[Event]
 
 
-def chunks(values: Sequence[T], count: int) -> Iterator[Sequence[T]]:
-    return (values[first : first + count] for first in range(0, len(values), count))
-
-
 def _format_event(event: Event) -> str:
     return " ".join((*event[:5], event.sketch))
 
@@ -128,10 +123,6 @@ def _format_event(event: Event) -> str:
 def _parse_event(line: str, name: str) -> Event:
     action, record, identity, content, erasure_mark, *sketch = line.split(" ", 5)
     return Event(action, record, identity, content, erasure_mark, "", "".join(sketch), name)
-
-
-def is_unknown_operation(error: Exception) -> bool:
-    return str(error).startswith("unknown operation")
 
 
 class History:
@@ -162,8 +153,8 @@ class History:
         self.is_home_agent = False
         self.has_other_writers = False
         """Whether another organisation writes to the namespace."""
-        self._reports_changes = False
-        self._marks: list[SharedLines] = []
+        self.shared_marks: list[SharedLines] = []
+        """Only `hive.importers.earlier` reads them."""
         self._kinds: dict[str, Kind] = {}
         self._has_agent_entries = False
         self._outline_end = ""
@@ -188,37 +179,28 @@ class History:
         """The node's time at the last read."""
         self._clock = 0
         self._expired_up_to_ms = 0
-        self.unsupported: ConfigError | None = None
-        """The answer of a node before release 0.9, which keeps no history."""
-        try:
-            self._load(entries_in(self._first_blocks(namespaces)))
-        except ConfigError as error:
-            if not is_unknown_operation(error):
-                raise
-            self.unsupported = error
+        self._load(entries_in(self._first_blocks(namespaces)))
 
     def _first_blocks(self, namespaces: Sequence[str]) -> list[str]:
         """A project's namespaces are read whole, because one can finish a batch of another."""
         if list(namespaces) == [self._place["namespace"]]:
-            with suppress(ConfigError):  # a node before release 0.13 lacks the argument
-                return list(self._read(namespaces[0], outline=True))
+            return list(self._read(namespaces[0], outline=True))
         return [block for name in namespaces for block in self._read(name)]
 
     def _read(self, namespace: str, **options: bool) -> Iterator[str]:
         while True:
             place = self._place | {"namespace": namespace, "cursor": self._cursors[namespace]}
             page = self._client.call("import_history", **place, **options)
-            if page.get("is_outline"):
+            if page["is_outline"]:
                 self._outline_end = page["cursor"]
             else:
                 options = {}
             self._cursors[namespace] = page["cursor"]
             if namespace == self._place["namespace"]:
                 self.denied = page["denied"]
-                self.has_other_writers |= page.get("has_other_writers", False)
-                self._reports_changes = "has_other_writers" in page  # both came with release 0.11
+                self.has_other_writers |= page["has_other_writers"]
             self.now_ms = page["now_ms"]
-            self.is_home_agent = page.get("is_home_agent", False)
+            self.is_home_agent = page["is_home_agent"]
             self._clock = max(self._clock, self.now_ms)
             self._expired_up_to_ms = max(self._expired_up_to_ms, page["expired_up_to_ms"])
             yield from page["blocks"]
@@ -249,7 +231,7 @@ class History:
         if self._request_count > REQUEST_COUNT_MAX:
             new += (id for id in self.sources if id not in self._fetched)
         new = list(dict.fromkeys(new))
-        pages = chunks(new, VERSION_ID_COUNT_MAX)
+        pages = batched(new, VERSION_ID_COUNT_MAX)
         self._load(entries_in(block for some in pages for block in self._read_rows(some)))
         self._fetched.update(new)
 
@@ -292,7 +274,7 @@ class History:
         if kind == MARKS and agent == self._place["agent"]:
             self._apply(entry, kind, values)
         elif kind == MARKS:  # it may be this agent's former identity
-            self._marks.append(SharedLines(entry.id, agent, str(values[0])))
+            self.shared_marks.append(SharedLines(entry.id, agent, str(values[0])))
         elif kind in (SOURCE, EVENTS, IDS, COLUMNS, FILE, FOLDER, LINE_BREAK, MACHINE, PATH):
             source = self._source_of.get(values[0]) if kind == IDS else values[0]
             if source and authority.may_change(entry.stamp, source):
@@ -309,9 +291,6 @@ class History:
             self.isolated.add(id)
         own = entry._replace(id=f"{agent}/{entry.id}", clock=entry.stamp.added_ms)
         self._apply(own, kind, [id, *values[1:]])
-
-    def update_marks(self, marks: Marks) -> None:
-        marks.absorb(self._marks, self._place["agent"])
 
     def _apply(self, entry: ImportLogEntry, kind: str, values: Sequence[Any]) -> None:
         self._clock = max(self._clock, entry.clock)
@@ -354,7 +333,7 @@ class History:
             self.checked.clear()
         elif kind == MARKS:
             (lines,) = values
-            self._marks.append(SharedLines(entry.id, entry.stamp.agent, str(lines)))
+            self.shared_marks.append(SharedLines(entry.id, entry.stamp.agent, str(lines)))
 
     def _apply_ids(self, batch: str, ids: list[Any]) -> None:
         """Another import may have found the batch unfinished. An id wins over its null."""
@@ -433,18 +412,15 @@ class History:
         self._fetch_losses(dict(ids), changes=changes)
 
     def _fetch_losses(self, written_ms: Mapping[str, int], *, changes: bool) -> None:
-        if self.unsupported:
-            return
         new = [id for id in written_ms if id not in self._asked and id not in self._losses]
         self._asked.update(new)
-        options = {"changes": True} if changes and self._reports_changes else {}
-        for ids in chunks(new, VERSION_ID_COUNT_MAX):
+        for ids in batched(new, VERSION_ID_COUNT_MAX):
             found = self._client.call(
                 "import_states",
                 versions=ids,
                 confined=self._has_agent_entries,
+                changes=changes,
                 **self._place,
-                **options,
             )
             self._changed.update(found.get("changed", ()))
             self._reissued |= found["reissued"]
@@ -456,7 +432,7 @@ class History:
     def heads(self, ids: Sequence[str]) -> dict[str, list[str]]:
         """For those whose memory has concurrent versions: their ids, the current one last."""
         heads: dict[str, list[str]] = {}
-        for some in chunks(ids, VERSION_ID_COUNT_MAX):
+        for some in batched(ids, VERSION_ID_COUNT_MAX):
             found = self._client.call("import_states", versions=some, heads=True, **self._place)
             heads |= found["heads"]
         return heads
@@ -497,7 +473,7 @@ class History:
             self._add(MACHINE, source, machine, is_synced)
 
     def note_earlier_rows(self, pairs: Sequence[tuple[str, str]]) -> None:
-        for some in chunks(pairs, EARLIER_PAIR_COUNT_MAX):
+        for some in batched(pairs, EARLIER_PAIR_COUNT_MAX):
             self._add(EARLIER, *some)
 
     def note_fingerprint(self, source: str, fingerprint: Fingerprint) -> None:
@@ -536,14 +512,14 @@ class History:
     def save(self, *, paced: bool = False) -> None:
         """With `paced`, it also waits for the search index."""
         contents = [content for entry in self._unsaved for content in entry.contents()]
-        for blocks in () if self.unsupported else chunks(contents, BLOCKS_PER_CALL_MAX):
+        for blocks in batched(contents, BLOCKS_PER_CALL_MAX):
             self._client.call("import_history_add", blocks=blocks, paced=paced, **self._place)
         self._unsaved = []
 
     def require_only_writer(self, sources: Iterable[str]) -> None:
         """Raises `StateError` if another import has begun to change one of the sources."""
         starts = tuple(f'["{EVENTS}","{source}"' for source in sources)
-        for entry in () if self.unsupported else entries_in(self._read(self._place["namespace"])):
+        for entry in entries_in(self._read(self._place["namespace"])):
             if entry.id not in self._source_of and entry.json_text.startswith(starts):
                 raise StateError(
                     "another import of this source is running",

@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any, Final
 
-from hive.errors import ConfigError
+from hive.batches import batched, batched_by_size
 from hive.graph.model import Fact
 from hive.importers.model import BATCH_BYTES_MAX, Caller, Item
-from hive.importers.rows.history import chunks, is_unknown_operation
 from hive.importers.stored import recent_versions, version_ids
 from hive.importers.target import Target
 
 BATCH_COUNT: Final = 256
-EARLIER_NODE_WARNING: Final = (
-    "the node still runs an earlier release, so only erased records stay out, and not their text "
-    "in other files. Restart it before you import again"
-)
 
 Entry = Mapping[str, Any]
 Match = Mapping[str, Any]
@@ -39,23 +34,17 @@ class ErasedLookups:
         self._client = client
         self._place = {"namespace": target.namespace, "agent": target.author}
         self._version_ids: dict[str, list[str]] = {}
-        self.warnings: list[str] = []
 
     @cached_property
     def has_erasures(self) -> bool:
-        try:
-            return bool(self._client.call("import_erased", **self._place)["has_erasures"])
-        except ConfigError as error:
-            if not is_unknown_operation(error):
-                raise
-            self.warnings.append(EARLIER_NODE_WARNING)
-            return False
+        return bool(self._client.call("import_erased", **self._place)["has_erasures"])
 
     def matches(self, entries: Sequence[Entry]) -> list[list[Match]]:
         """For each entry."""
         found: list[list[Match]] = [[] for _ in entries]
         start = 0
-        for batch in _batches(entries) if entries and self.has_erasures else ():
+        batches = batched_by_size(entries, _size_of, BATCH_BYTES_MAX, BATCH_COUNT)
+        for batch in batches if entries and self.has_erasures else ():
             for match in self._client.call("import_erased", entries=batch, **self._place)[
                 "matches"
             ]:
@@ -72,23 +61,15 @@ class ErasedLookups:
         return self._version_ids[id]
 
     def unrecorded(self, ids: Sequence[str]) -> set[str]:
-        """The erased versions without digests, such as those that release 0.12 forgot."""
+        """The erased versions for which the node has recorded no digests."""
         if not (ids and self.has_erasures):
             return set(ids)
         call = self._client.call
-        pages = (call("import_erased", versions=x, **self._place) for x in chunks(ids, BATCH_COUNT))
+        pages = (
+            call("import_erased", versions=x, **self._place) for x in batched(ids, BATCH_COUNT)
+        )
         return {id for page in pages for id in page["unrecorded"]}
 
 
-def _batches(entries: Sequence[Entry]) -> Iterator[list[Entry]]:
-    batch: list[Entry] = []
-    size = 0
-    for entry in entries:
-        entry_size = len(str(entry).encode("utf-8", "replace"))
-        if batch and (len(batch) == BATCH_COUNT or size + entry_size > BATCH_BYTES_MAX):
-            yield batch
-            batch = []
-            size = 0
-        batch.append(entry)
-        size += entry_size
-    yield batch
+def _size_of(entry: Entry) -> int:
+    return len(str(entry).encode("utf-8", "replace"))

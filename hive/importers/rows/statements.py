@@ -6,11 +6,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any, TypeVar
 
+from hive.batches import batched
 from hive.graph.model import Fact
+from hive.importers.digests import entity_mark, link_mark
 from hive.importers.links import BATCH_COUNT, link_argument
-from hive.importers.marks import Marks, entity_mark, link_mark
 from hive.importers.model import Caller, Document
-from hive.importers.rows.history import History, Kind, Source, chunks
+from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import digest_of
 from hive.importers.rows.lookups import ErasedLookups, entry_of
 from hive.importers.rows.planning import Action, Event, Reason, State
@@ -22,13 +23,10 @@ T = TypeVar("T")
 class Statements:
     """The node skips those that it has, and the history keeps out the erased ones."""
 
-    def __init__(
-        self, client: Caller, history: History, target: Target, marks: Marks, *, again: bool
-    ) -> None:
+    def __init__(self, client: Caller, history: History, target: Target, *, again: bool) -> None:
         self._client = client
         self._history = history
         self._target = target
-        self._marks = marks
         self._again = again
         self.ids: dict[object, str] = {}
         self.admitted: set[object] = set()
@@ -64,10 +62,8 @@ class Statements:
         return Reason.EXPIRED if state is State.EXPIRED else Reason.ERASED
 
     def missing(self, values: Iterable[T], mark_of: Callable[[str, T], str]) -> list[T]:
-        records = (self._target.record, *self._target.other_records)
-
         def is_imported(value: T) -> bool:
-            is_marked = any(mark_of(where, value) in self._marks.taken for where in records)
+            is_marked = self._target.earlier.has_statement(value, mark_of)
             return is_marked or mark_of("", value) in self._imported
 
         return [
@@ -92,12 +88,10 @@ class Statements:
     ) -> Iterator[int]:
         author = self._target.author
         source = Source(digest_of("statements", author), Kind.STATEMENTS, author, "", "", [])
-        for batch in chunks(list(arguments), BATCH_COUNT):
+        for batch in batched(list(arguments), BATCH_COUNT):
             values = {name: [arguments[value] for value in batch]}
             done = self._client.call(verb, namespace=self._target.namespace, agent=author, **values)
             self.ids.update(zip(batch, done["ids"], strict=True))
-            if self._history.unsupported:
-                self._marks.take(mark_of(self._target.record, value) for value in batch)
             ids = {mark_of("", value): self.ids[value] for value in batch}
             events = [Event(Action.STORED, "", mark, "", mark, id) for mark, id in ids.items()]
             self._history.declare(source)

@@ -13,6 +13,7 @@ from contextlib import contextmanager, suppress
 from itertools import groupby, islice, starmap
 from typing import Any, cast
 
+from hive.batches import batched
 from hive.errors import NotFound, NotPermitted, Refused, StateError
 from hive.graph.model import Fact, format_time
 from hive.importers import links
@@ -22,7 +23,7 @@ from hive.importers.rows.adoption import StoredLink
 from hive.importers.rows.batched_edits import EDIT_BATCH_COUNT, Edit, send_edits
 from hive.importers.rows.change import Change
 from hive.importers.rows.changes import Changes
-from hive.importers.rows.history import History, chunks
+from hive.importers.rows.history import History
 from hive.importers.rows.planning import Action, Event, Record, Row, State
 from hive.importers.rows.proposals import require_no_proposal
 from hive.importers.rows.renames import file_id
@@ -135,9 +136,6 @@ class RowWriter:
             self.left_out[f"replacing earlier versions of {edit.place}: {error}"] += 1
             return None
 
-    def _to_store(self, change: Change, row: Row) -> Item:
-        return row.item if self._history.unsupported else change.to_store(row)
-
     def _update_texts(self, changes: Sequence[Change]) -> list[tuple[Change, _Step]]:
         """Writes the new versions. Returns the rows that need a new memory instead."""
         edits: list[tuple[Change, tuple[Row, Record]]] = []
@@ -148,7 +146,7 @@ class RowWriter:
                     edits.append((change, (row, old)))
                 else:
                     added.append((change, (row, old)))
-        for steps in chunks(edits, EDIT_BATCH_COUNT):
+        for steps in batched(edits, EDIT_BATCH_COUNT):
             with self._batch(list(starmap(_storing, steps))) as ids:
                 written = self._send("update", list(starmap(self._update, steps)))
                 for (change, (row, record)), id in zip(steps, written, strict=True):
@@ -164,11 +162,11 @@ class RowWriter:
 
     def _update(self, change: Change, step: tuple[Row, Record]) -> Edit:
         row, record = step
-        return self._edit(record, change.document.name, **self._to_store(change, row).as_changes())
+        return self._edit(record, change.document.name, **change.to_store(row).as_changes())
 
     def _add_texts(self, added: Sequence[tuple[Change, _Step]]) -> None:
         remaining = iter(added)
-        for items in batches(self._to_store(change, row) for change, (row, _) in added):
+        for items in batches(change.to_store(row) for change, (row, _) in added):
             steps = list(islice(remaining, len(items)))
             arguments = {"items": list(map(self._new_memory, items)), **self._unqueued}
             with self._batch(list(starmap(_storing, steps))) as ids:
@@ -199,7 +197,7 @@ class RowWriter:
 
     def _refresh_texts(self, changes: Sequence[Change]) -> None:
         stale = [(change, step) for change in changes for step in change.stale]
-        for steps in chunks(stale, EDIT_BATCH_COUNT):
+        for steps in batched(stale, EDIT_BATCH_COUNT):
             with self._batch(list(starmap(_storing, steps))) as ids:
                 for change, (row, record) in steps:
                     ids.append(self._refresh(change, row, record))
@@ -220,7 +218,7 @@ class RowWriter:
 
     def _end_texts(self, changes: Sequence[Change]) -> None:
         ended = [(change, record) for change in changes for record in change.ended]
-        for steps in chunks(ended, EDIT_BATCH_COUNT):
+        for steps in batched(ended, EDIT_BATCH_COUNT):
             with self._batch([(change, old.event(Action.ENDED)) for change, old in steps]) as ids:
                 edits = [
                     self._edit(old, change.document.name or "a missing file", **self._ending(old))
@@ -243,7 +241,7 @@ class RowWriter:
         if not change.conflicts:
             return
         records = {record.last.record: record for record in self._history.records(change.source.id)}
-        for conflicts in chunks(change.conflicts, EDIT_BATCH_COUNT):
+        for conflicts in batched(change.conflicts, EDIT_BATCH_COUNT):
             events = [records[conflict.record].event(Action.STORED) for conflict in conflicts]
             with self._batch([(change, event) for event in events]) as ids:
                 for conflict in conflicts:
@@ -272,7 +270,7 @@ class RowWriter:
         ]
         list(self._send("kg_invalidate", retractions))
         steps: list[_Step] = [*plan.added, *((row, None) for row, _ in plan.updated)]
-        for some in chunks(steps, links.BATCH_COUNT):
+        for some in batched(steps, links.BATCH_COUNT):
             facts = [cast("Fact", row.value) for row, _ in some]
             new = [fact for fact in facts if fact not in self.ids]  # another file may have it too
             with self._batch([_storing(change, step) for step in some]) as ids:
@@ -291,7 +289,7 @@ class RowWriter:
 
     def _end_links(self, change: Change) -> None:
         replaced = dict.fromkeys(change.replaced)
-        for records in chunks([*replaced, *change.ended], EDIT_BATCH_COUNT):
+        for records in batched([*replaced, *change.ended], EDIT_BATCH_COUNT):
             stored = self._changes.adoption.links_of(records)
             with self._batch([(change, old.event(Action.ENDED)) for old in stored]) as ids:
                 edits = [

@@ -23,9 +23,9 @@ import trio
 
 from hive.client.client import Client
 from hive.errors import HiveError
+from hive.importers.earlier import Marks, marks_file
 from hive.importers.files import read_all
 from hive.importers.links import LinkFile
-from hive.importers.marks import Marks, marks_file
 from hive.importers.model import Document, Report, named_location
 from hive.importers.rows.planning import Reason
 from hive.importers.scope import Scope

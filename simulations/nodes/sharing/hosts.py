@@ -9,8 +9,8 @@ from typing import Any
 import trio
 
 from hive.client.client import Client
+from hive.importers.earlier import Marks, marks_file
 from hive.importers.files import read_all
-from hive.importers.marks import Marks, marks_file
 from hive.importers.rows.planning import Reason
 from hive.importers.unchanged import unchanged_files
 from hive.importers.writing import Importer

@@ -12,8 +12,8 @@ import trio
 
 from hive.client.client import Client
 from hive.errors import NotFound, NotPermitted, Refused, Unauthenticated
+from hive.importers.earlier import Marks, marks_file
 from hive.importers.files import read_all
-from hive.importers.marks import Marks, marks_file
 from hive.importers.writing import Importer
 from hive.node.hosts.repositories import digest_of
 from hive.trust.crypto.keys import Ed25519Key

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 import trio
 
+from hive.importers.earlier import Marks
 from hive.importers.files import read
-from hive.importers.marks import Marks
 from hive.importers.writing import Importer
 
 pytestmark = pytest.mark.integration

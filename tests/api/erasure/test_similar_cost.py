@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 import trio
 
+from hive.importers.earlier import Marks
 from hive.importers.files import read
-from hive.importers.marks import Marks
 from hive.importers.writing import Importer
 from hive.memory.erasure.passages import Passages
 from hive.store.erased_passages import Digests

@@ -18,10 +18,11 @@ from click.testing import CliRunner, Result
 from cli.main import main
 from hive.compat.core.functions import items_of_all
 from hive.errors import ConfigError, StateError, StoreError
+from hive.importers.earlier import Marks
 from hive.importers.files import items_of
-from hive.importers.marks import Marks
 from hive.importers.model import destination
 from tests.cli.memory.helpers import NOTES
+from tests.support.importers.marks import ask, take
 
 
 def test_import_history_survives_a_torn_line_and_allows_one_import_at_a_time(
@@ -29,8 +30,8 @@ def test_import_history_survives_a_torn_line_and_allows_one_import_at_a_time(
 ) -> None:
     path = tmp_path / "imports" / "taken.marks"
     with Marks(path) as marks:
-        marks.ask(["a" * 64, "b" * 64])
-        marks.take(["a" * 64])
+        ask(marks, ["a" * 64, "b" * 64])
+        take(marks, ["a" * 64])
         with pytest.raises(StateError, match="another import"):
             Marks(path)
     with path.open("ab") as file:
@@ -209,7 +210,7 @@ def test_memories_that_differ_in_a_tag_or_a_nul_alone_are_all_imported(
     with path.open("a") as file:
         file.write('{"text": "a\\u0000b"}\n{"text": "a", "tags": ["c"]}\n')
     with Marks(home / "imports" / "taken.marks") as marks:
-        marks.ask(item.digest(destination("home", author)) for item in items_of(path, path.name))
+        ask(marks, (item.digest(destination("home", author)) for item in items_of(path, path.name)))
     assert asked(home, "import", str(path))["imported"] == 2
     assert texts(home) == ["a", "a", "a", "a\0b"]
 
@@ -293,7 +294,7 @@ def test_a_full_disk_while_saving_import_history_gives_a_hint(tmp_path: Path) ->
     resource.setrlimit(resource.RLIMIT_FSIZE, (0, hard))
     try:
         with pytest.raises(StoreError) as caught, Marks(tmp_path / "taken.marks") as marks:
-            marks.ask(["0" * 64])
+            ask(marks, ["0" * 64])
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     assert "free disk space" in caught.value.hint

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from hive import connect
+from hive.importers.earlier.marks import Marks, key_of, marks_file
 from hive.importers.files import read
-from hive.importers.marks import Marks, key_of, marks_file
 from hive.importers.model import Item
 from hive.importers.rows.authority import Authority
 from hive.importers.rows.history import History, Kind

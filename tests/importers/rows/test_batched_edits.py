@@ -128,13 +128,15 @@ def test_a_sync_that_is_killed_inside_a_batch_loses_nothing(tmp_path, monkeypatc
 
 
 @pytest.mark.parametrize("has_links", [False, True])
-@pytest.mark.parametrize("error", [ConfigError, NotFound], ids=["socket", "http"])
-def test_a_node_without_batches_gets_single_calls(space, monkeypatch, has_links, error):
-    def unknown(send, items):
-        raise error("unknown operation")
+@pytest.mark.parametrize("error", [ConfigError, NotFound])
+def test_a_batch_that_is_refused_whole_is_sent_in_single_calls(
+    space, monkeypatch, has_links, error
+):
+    def refuse(send, items):
+        raise error("refused")
 
     sync(space, range(6), 1, has_links)
-    verbs = intercept(monkeypatch, unknown)
+    verbs = intercept(monkeypatch, refuse)
     sync(space, range(4), 2, has_links)
     assert verbs["update"] + verbs["kg_invalidate"] == 6
 

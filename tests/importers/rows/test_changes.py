@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from cli.main import main
-from hive.importers.marks import marks_file
+from hive.importers.earlier import marks_file
 from tests.support.importers.spaces import run, write
 
 pytestmark = pytest.mark.integration

@@ -7,9 +7,9 @@ import pytest
 import trio
 
 from hive.errors import StateError
+from hive.importers.earlier import Marks
 from hive.importers.files import read
 from hive.importers.links import LinkFile
-from hive.importers.marks import Marks
 from hive.importers.model import named_location
 from hive.importers.scope import Scope
 from hive.importers.writing import Importer

@@ -5,7 +5,6 @@ from collections import Counter
 import pytest
 
 from hive.client.client import Client
-from hive.errors import ConfigError
 from hive.importers.rows import history
 from hive.store.import_log import ImportLog
 from tests.support.api.work import WorkCounter
@@ -80,20 +79,6 @@ def test_a_copy_in_another_folder_finds_the_erased_row(space):
     space.client.forget([space.id("Case 2 was opened")])
     space.load("copy/other.csv", table(range(6)).replace("2 was opened", "2 was closed"))
     assert "Case 2 was closed" not in space.texts()
-
-
-def test_a_node_without_outlines_sends_the_whole_history(space, monkeypatch):
-    space.load("cases.csv", table(range(3)))
-    call = Client.call
-
-    def earlier(client, verb, **arguments):
-        if verb == "import_rows" or "outline" in arguments:
-            raise ConfigError("unknown argument")
-        return call(client, verb, **arguments)
-
-    monkeypatch.setattr(Client, "call", earlier)
-    report = space.load("cases.csv", table(range(4)))
-    assert (report["imported"], report["known"]) == (1, 3)
 
 
 def test_listing_an_agents_links_passes_over_no_others(in_world):

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from hive.importers.marks import marks_file
+from hive.importers.earlier import marks_file
 from tests.support.importers.spaces import write
 from tests.support.tiers import first_by_default
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from hive.errors import StateError
+from hive.importers.earlier import Marks
 from hive.importers.files import read
-from hive.importers.marks import Marks
 from hive.importers.rows.planning import Reason
 from hive.importers.rows.writing import RowWriter
 from hive.importers.writing import Importer

@@ -7,12 +7,13 @@ import pytest
 
 from hive.client.client import Client
 from hive.errors import StateError, StoreError
+from hive.importers.earlier import Marks
 from hive.importers.files import read
 from hive.importers.links import LinkFile
-from hive.importers.marks import Marks
 from hive.importers.writing import Importer
 from hive.store.import_log import ImportLog
-from tests.support.importers.spaces import earlier_node, run, write
+from tests.support.importers.marks import as_release_8
+from tests.support.importers.spaces import run, write
 
 pytestmark = pytest.mark.integration
 SYNC = ("--sync", "--yes")
@@ -332,13 +333,11 @@ def test_an_erased_link_stays_out_in_another_case(space):
     assert space.load_links("a.csv", ["a,r,PIA HOLM"])["forgotten"] == 1
 
 
-def test_an_import_into_a_node_without_a_history_is_continued_after_its_upgrade(space):
-    space.is_named = False  # such a node refuses `--source`
-    with earlier_node():
-        for count in (2, 0):
-            assert space.load("a.csv", table("1,a", "2,b"))["imported"] == count
-            assert space.load_links("l.csv", ["s,r,a", "s,r,b"])["written"] == count
-        assert "hive down" in space.fail("import", "a.csv", "--sync")
+def test_an_import_that_left_only_marks_is_continued(space):
+    space.is_named = False
+    with as_release_8():
+        space.load("a.csv", table("1,a", "2,b"))
+        space.load_links("l.csv", ["s,r,a", "s,r,b"])
     space.load("a.csv", table("1,a", "2,c"))
     space.load_links("l.csv")
     space.load_links("l.csv", ["s,r,a"], "--sync")

@@ -7,8 +7,8 @@ import pytest
 
 from hive import connect, initialise
 from hive.api import idempotency_keys
+from hive.importers.earlier import Marks
 from hive.importers.files import read
-from hive.importers.marks import Marks
 from hive.importers.writing import Importer
 from hive.node.coordination import claim_names
 from hive.protocol.coordination import table

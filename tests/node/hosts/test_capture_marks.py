@@ -1,6 +1,7 @@
-from hive.importers.marks import Marks, marks_file
+from hive.importers.earlier import Marks, marks_file
 from hive.importers.model import Item, destination
 from tests.api.hosts.helpers import capture
+from tests.support.importers.marks import take
 
 
 def test_what_release_0_5_captured_is_not_repeated_and_stays_erased(in_world):
@@ -11,7 +12,7 @@ def test_what_release_0_5_captured_is_not_repeated_and_stays_erased(in_world):
         author = (await world.call("acme-1", "destination"))["author"]
         where = destination(place["namespace"], author)
         with Marks(marks_file(world.machines["acme-1"].home.path)) as marks:
-            marks.take(Item(each, tags=("user",)).digest(where) for each in texts)
+            take(marks, (Item(each, tags=("user",)).digest(where) for each in texts))
         await world.call("acme-1", "forget", ids=[made["id"]])
         assert not (await capture(world, *texts))["ids"]
         (id,) = (await capture(world, *texts, project="blog"))["ids"]

@@ -7,8 +7,8 @@ from hive.api.admin.own_entries import read_own_entries
 from hive.api.calls.call import OPERATOR, Call, SharedState
 from hive.client.client import Client
 from hive.errors import Conflict
+from hive.importers.earlier import Marks, marks_file
 from hive.importers.files import read_all
-from hive.importers.marks import Marks, marks_file
 from hive.importers.writing import Importer
 from hive.node.relocation.writer import RelocationWriter
 from simulations.nodes import homes

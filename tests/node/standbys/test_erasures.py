@@ -7,8 +7,8 @@ import pytest
 import trio
 
 from hive.errors import MalformedFrame
+from hive.importers.earlier import Marks
 from hive.importers.files import read
-from hive.importers.marks import Marks
 from hive.importers.model import named_location
 from hive.importers.writing import Importer
 from hive.node.standbys.kind import Row

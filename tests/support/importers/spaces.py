@@ -3,15 +3,12 @@
 import itertools
 import json
 import shlex
-from contextlib import contextmanager
 from pathlib import Path
-from unittest.mock import patch
 
 from click.testing import CliRunner
 
 from cli.main import main
-from hive.client.client import Client
-from hive.errors import ConfigError
+from tests.support.importers.marks import as_release_8
 
 NUMBERS = itertools.count()
 
@@ -25,20 +22,6 @@ def run(home, *words):
 def write(name, content):
     Path(name).parent.mkdir(exist_ok=True)
     Path(name).write_text(content if isinstance(content, str) else json.dumps(content))
-
-
-@contextmanager
-def earlier_node():
-    """The node answers as release 0.8 does, so that an import leaves only marks."""
-    call = Client.call
-
-    def earlier(client, verb, **arguments):
-        if verb.startswith("import_"):
-            raise ConfigError(f"unknown operation {verb!r}")
-        return call(client, verb, **arguments)
-
-    with patch.object(Client, "call", earlier):
-        yield
 
 
 class Space:
@@ -66,7 +49,7 @@ class Space:
     def load_earlier(self, path, content=None):
         if content is not None:
             write(path, content)
-        with earlier_node():
+        with as_release_8():
             return run(self.home, "import", path, "-n", self.name)
 
     def load_links(self, path, rows=None, *options):

@@ -18,7 +18,6 @@ drops the other lines once they are a quarter of it.
 
 from __future__ import annotations
 
-import hashlib
 import json
 import re
 from collections.abc import Callable, Iterable, Sequence, Set
@@ -28,9 +27,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, NamedTuple, Self
 
-from hive.graph.model import Fact
-from hive.importers.hashed_paths import PathFinder, suffixes_of
-from hive.importers.model import FIELDS, Document, Item, parse_destination, real_path
+from hive.importers.digests import mark_of
+from hive.importers.model import FIELDS, Document, Item, SharedLines, parse_destination, real_path
 from hive.store.import_history import (
     HASHED_MANIFEST,
     PLAIN_MANIFEST,
@@ -68,19 +66,6 @@ class Manifest(NamedTuple):
         return self._replace(path=hash_path(self.path), names=list(map(hash_name, self.names)))
 
 
-class SharedLines(NamedTuple):
-    """Lines from an entry of the history. `agent` is empty if the operator added them."""
-
-    entry_id: str
-    agent: str
-    text: str
-
-
-def mark_of(*values: object) -> str:
-    """A short digest of JSON values."""
-    return hashlib.sha256(json.dumps(values).encode("ascii")).hexdigest()[:32]
-
-
 def key_of(where: str, item: Item, name: str | None = None) -> str:
     """Identifies a memory by all its fields except the line number; `name` replaces the file's."""
     values = (getattr(item, each) for each in FIELDS if each != "source")
@@ -96,14 +81,6 @@ def marks_of(where: str, item: Item) -> tuple[str, ...]:
     """Three marks, so that forgotten text returns neither with new tags nor in a copied file."""
     text = mark_of(where, "text", item.source_name, item.text)
     return key_of(where, item), text, item.digest(where)
-
-
-def entity_mark(where: str, name: str) -> str:
-    return mark_of(where, "entity", name)
-
-
-def link_mark(where: str, fact: Fact) -> str:
-    return mark_of(where, "link", *fact._replace(observed_by=""))
 
 
 def taken_in(history: bytes) -> set[str]:
@@ -135,8 +112,6 @@ class Marks:
         self.taken: set[str] = set()
         self.in_doubt: set[str] = set()
         self.hashed_manifests: dict[tuple[str, str], Manifest] = {}
-        self._recorded: dict[tuple[str, str], Manifest] = {}
-        """The plain form of the manifests that this process recorded, under the same keys."""
         self._restored: dict[tuple[str, str], list[str]] = {}
         self._former: dict[str, list[str]] = {}
         self.records: dict[str, None] = {}
@@ -328,32 +303,6 @@ class Marks:
         ]
         self._save(RESTORED, entries)
 
-    @property
-    def manifests(self) -> dict[tuple[str, str], Manifest]:
-        """The manifests with plain paths and names, as far as their files can still be found."""
-        finder, found = PathFinder(), dict(self.hashed_manifests)
-        for key, each in self.hashed_manifests.items():
-            with suppress(OSError):  # it stays hashed
-                if path := finder.find(each.path):
-                    plain = {hash_name(name): name for name in suffixes_of(path)}
-                    names = [plain.get(name, name) for name in each.names]
-                    found[key] = each._replace(path=path, names=names)
-        return {each[:2]: each for each in (found | self._recorded).values()}
-
-    def record(self, manifests: Iterable[Manifest]) -> None:
-        """Saves the manifests that changed."""
-        changed = []
-        for plain in manifests:
-            hashed = plain.hashed()
-            self._recorded[hashed[:2]] = plain
-            if self.hashed_manifests.get(hashed[:2]) != hashed or hashed[:2] in self._restored:
-                changed.append(hashed)
-        self._save(HASHED_MANIFEST, changed)
-
-    def ask(self, digests: Iterable[str]) -> None:
-        """Marks content that is about to be sent."""
-        self._append(ASKED, digests, is_shared=False)
-
     def doubt(self, digests: Iterable[str]) -> None:
         """Marks content that a restore lost, so that it does not count as forgotten."""
         listed = sorted(self.taken.intersection(digests))
@@ -361,20 +310,14 @@ class Marks:
         self.in_doubt.update(listed)
         self.taken.difference_update(listed)
 
-    def take(self, digests: Iterable[str]) -> None:
-        """Marks content as imported."""
-        listed = list(digests)
-        self._append(TAKEN, listed)
-        self.taken.update(listed)
-
     def _save(self, mark: str, entries: Sequence[Iterable[Any]]) -> None:
         self._append(mark, map(json.dumps, entries))
         for each in entries:
             self._apply(mark, each)
 
-    def _append(self, mark: str, values: Iterable[str], *, is_shared: bool = True) -> None:
+    def _append(self, mark: str, values: Iterable[str]) -> None:
         lines = lines_of(mark, values)
         if lines and self._file:
             self._file.append(lines)
-        if lines and is_shared:
+        if lines:
             self._unshared.append(lines)

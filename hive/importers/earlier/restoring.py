@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from functools import partial
 
 from hive.graph.model import fact_of
+from hive.importers.digests import entity_mark, link_mark
+from hive.importers.earlier.marks import Marks, marks_of, taken_in, undated_key_of
 from hive.importers.local_history import local_histories
-from hive.importers.marks import Marks, entity_mark, link_mark, marks_of, taken_in, undated_key_of
 from hive.importers.model import Item, destination, parse_destination
 from hive.memory.deltas.bodies import Body, EntityBody, LinkBody, LinkBodyV2, content_of
 from hive.memory.deltas.delta import Delta

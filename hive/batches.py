@@ -1,0 +1,41 @@
+"""Slices a sequence into batches. Python has `itertools.batched` only from 3.12 on."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from typing import Protocol, Self, TypeVar
+
+
+class _Sliceable(Protocol):
+    def __len__(self) -> int: ...
+
+    def __getitem__(self, part: slice, /) -> Self: ...
+
+
+S = TypeVar("S", bound=_Sliceable)
+T = TypeVar("T")
+
+
+def batched(values: S, count: int) -> Iterator[S]:
+    """Consecutive slices of `count` values. The last may be shorter, and none is empty."""
+    for start in range(0, len(values), count):
+        yield values[start : start + count]
+
+
+def batched_by_size(
+    values: Iterable[T], size_of: Callable[[T], int], size_max: int, count_max: int = sys.maxsize
+) -> Iterator[list[T]]:
+    """Batches whose sizes add up to at most `size_max`. A larger value gets its own batch."""
+    batch: list[T] = []
+    total = 0
+    for value in values:
+        size = size_of(value)
+        if batch and (len(batch) == count_max or total + size > size_max):
+            yield batch
+            batch = []
+            total = 0
+        batch.append(value)
+        total += size
+    if batch:
+        yield batch
