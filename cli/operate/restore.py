@@ -178,6 +178,7 @@ def _allow_reimport(home: Path, backup: Path, newer: LmdbStore | None, fresh: Pa
     has forgotten."""
     from hive.importers.marks import Marks, marks_file
     from hive.importers.restoring import allow_reimport
+
     from hive.store.import_log import ImportLog
     from hive.store.lmdb.store import LmdbStore
 

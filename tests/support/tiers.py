@@ -65,7 +65,7 @@ RELEASE_CASES = {
     "test_no_version_revives_when_the_table_is_lost": ["True"],
     "test_offsets_and_key_prefixes_follow_additions_and_forgets": ["shortlisted"],
     "test_page_runs": ["sizes"],
-    "test_random_edits_give_the_same_memories_as_with_an_older_node": ["1"],
+    "test_random_edits_give_the_same_memories_as_with_the_whole_log": ["1"],
     "test_released_adapters_work_with_the_current_node": [
         "7acadb5",
         "a1652421",

@@ -1,9 +1,9 @@
 from importlib import import_module
 
 import pytest
+from hive.importers.marks import Marks
 
 from hive.importers.files import read
-from hive.importers.marks import Marks
 
 pytestmark = pytest.mark.integration
 
