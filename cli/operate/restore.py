@@ -176,9 +176,7 @@ def _try_backup(
 def _allow_reimport(home: Path, backup: Path, newer: LmdbStore | None, fresh: Path) -> None:
     """Lets memories that the backup lacks be imported again, except those that the replaced store
     has forgotten."""
-    from hive.importers.marks import Marks, marks_file
-    from hive.importers.restoring import allow_reimport
-
+    from hive.importers.earlier import Marks, allow_reimport, marks_file
     from hive.store.import_log import ImportLog
     from hive.store.lmdb.store import LmdbStore
 

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
+from hive.importers.earlier import rename_destinations, share_renames
 from hive.importers.local_history import local_histories
-from hive.importers.marks import Marks, marks_file
-from hive.importers.model import destination, parse_destination
 from hive.moving.plan import Plan
 from hive.node.node import Node
 from hive.store.import_log import ImportLog
@@ -16,25 +15,13 @@ from hive.store.import_log import ImportLog
 def rename_import_history(old: Node, plan: Plan, agents: Mapping[str, str]) -> None:
     """Continues the old home's history under the new names. `agents` maps their inceptions."""
     histories = local_histories(ImportLog(old.home.path))
-    if not ((file := marks_file(old.home.path)).exists() or histories):
-        return
     heads = (head for name in old.store.namespaces() for head in old.store.heads(name))
-    with Marks(file) as marks:
-        for history in histories:
-            marks.absorb(history.marks)
-        places = [(head.namespace, head.author.hex()) for head in heads]
-        places += map(
-            parse_destination, marks.destinations()
-        )  # an earlier move may have left no log
-        renamed = [
-            (destination(name, author), destination(plan.namespace(name), agents[author]))
-            for name, author in places
-            if author in agents
-        ]
-        marks.rename(renamed)
+    logs = ((head.namespace, head.author.hex()) for head in heads)
+    renamed = rename_destinations(old.home.path, histories, logs, plan.namespace, agents)
     for history in histories:
         history.keep_erasures(old.store)
-        history.copy_to(plan.namespace(history.namespace), renamed)
+        moved = history.copy_to(plan.namespace(history.namespace))
+        share_renames(moved, history.namespace, renamed)
 
 
 def copy_import_history(old: Node, new: Path, plan: Plan) -> None:
