@@ -232,11 +232,17 @@ def _overwrite(path: Path, content: bytes) -> None:
     sync_file(path)
 
 
+def open_private(path: str, flags: int) -> int:
+    """An `opener` for `open`, which creates a file that only its owner can read."""
+    return os.open(path, flags, 0o600)
+
+
 def duplicate(path: Path, target: Path) -> None:
     """Gives a file a second, durable name. A volume without hard links gets a copy."""
     try:
         os.link(path, target)
     except OSError:
+        target.touch(0o600)
         shutil.copyfile(path, target)
         _prepare(target, path, None)
     sync_directory(target.parent)

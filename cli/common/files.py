@@ -7,9 +7,13 @@ import os
 import sys
 from contextlib import suppress
 from pathlib import Path
+from typing import Final
 
 from hive.errors import StateError, StoreError
 from hive.files import inherit_owner, replace_file
+
+PUBLIC: Final = 0o644
+"""The mode of a file that has no memories and no secrets, and is meant to be passed on."""
 
 
 def file_label(path: str | Path) -> str:
@@ -17,7 +21,7 @@ def file_label(path: str | Path) -> str:
     return "stdout" if str(path) == "-" else str(path)
 
 
-def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
+def write_once(path: Path, content: bytes, mode: int = 0o600) -> bool:
     """Writes a new file atomically. Returns False if it already has this content.
 
     Raises `StateError` if it has other content, and `StoreError` if it cannot be written.

@@ -144,7 +144,7 @@ def _export(session: Session, prefix: str, output: Path) -> None:
                 if str(output) == "-":
                     raise DeltaTooLarge("the export needs several files", hint="use `-o FILE`")
                 path = output.with_stem(f"{output.stem}-{len(files) + 1}")
-            write_once(path, base64.b64decode(part["file"]), 0o600)
+            write_once(path, base64.b64decode(part["file"]))
             files.append({"file": str(path), "record_count": part["record_count"]})
             residency |= part["residency"]
             place = part["next"]

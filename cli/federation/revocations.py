@@ -21,7 +21,7 @@ from hive.trust.records import (
 )
 from hive.wire.ids import RecordId
 
-from ..common.files import write_once
+from ..common.files import PUBLIC, write_once
 from ..common.flags import warn
 from ..common.inputs import read_file_bounded
 from ..common.output import counted
@@ -44,7 +44,7 @@ def propose_revoked(session: Session, output: Path, wanted: Mapping[str, Any]) -
             warn(f"--reason and --by have no effect: {output} has other terms; move it away first")
         session.say("A proposal for this revocation already exists and is unchanged.")
         return
-    write_once(output, proposal)
+    write_once(output, proposal, PUBLIC)
     session.emit(data, str(output))
     session.warn(made)
     session.say(f"It needs {counted(made['signatures_needed'], 'signature')}: `hive org sign`.")

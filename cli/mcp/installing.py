@@ -1,7 +1,8 @@
 """Adds hive's server and hooks to the user's settings of a host, or removes them.
 
-Hive's entry and hooks are recognised by their command, so a repeat changes them in place. Each
-install applies only its own options: a waiver never passes to an agent for which it was not given.
+Hive's entry and hooks are recognised by their command, so a repeat changes them in place. It
+keeps the agent, whose rights may be restricted. Otherwise each install applies only its own
+options: a waiver never passes to an agent for which it was not given.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ TIMEOUT_S: Final = 30
 """A hook has its own, shorter deadline. Codex allows at most 3 s at the end of a session."""
 _OWN_HOOK: Final = re.compile(r"hive(?:\.cli)?'? mcp hook ")
 _OWN_SERVER: Final = re.compile(r"'mcp', '--home', .*'--agent', .*'--project', ")
+_AGENT_OPTION: Final = re.compile(r"\0--agent[=\0]([^\0]+)")
 _PLUGIN: Final = Path(__file__).with_name("opencode_plugin.js")
 
 
@@ -57,6 +59,18 @@ class Setup(NamedTuple):
     @property
     def _options(self) -> list[str]:
         return ["--home", str(self.home.absolute()), "--agent", self.agent]
+
+
+def installed_agent(host: str) -> str:
+    """The agent that the host's entry `hive` names, also if the user wrote it; empty if none."""
+    require_expanded_folder(host)
+    (key,) = settings(host, ["hive"], {})[0]
+    entry = SettingsFile(settings_paths(host)[0]).member(key).get("hive")
+    match entry:
+        case {"args": list(words)} | {"command": list(words)}:
+            found = _AGENT_OPTION.search("\0".join(map(str, words)))
+            return found[1] if found else ""
+    return ""
 
 
 def edit(setup: Setup, *, undo: bool) -> list[SettingsFile]:

@@ -10,7 +10,7 @@ import click
 from hive.errors import ConfigError
 
 from ..common.command import command
-from ..common.files import write_once
+from ..common.files import PUBLIC, write_once
 from ..common.inputs import NEW_FILE
 from ..common.output import table
 from ..common.session import Session
@@ -58,6 +58,6 @@ def template(session: Session, scenario: str | None, output: Path | None) -> Non
         else:
             click.echo(text, nl=False)
         return
-    write_once(output, text.encode())
+    write_once(output, text.encode(), PUBLIC)
     run = shlex.join(["hive", "simulate", "run", str(output)])
     session.emit({"template": text, "file": str(output)}, f"wrote {output}\nnext: {run}")

@@ -46,7 +46,7 @@ async def capabilities(call: Call) -> Capabilities:
         "agent": chain.name if chain else None,
         "org": chain.org_name if chain else None,
         "org_id": call.node.own.org.hex(),
-        "default_namespace": call.default_namespace,
+        "default_namespace": call.default_namespace if chain else node.settings.namespace,
         "grants": [{"prefix": g.prefix, "actions": list(names_of(g.actions))} for g in grants],
         "can_write": not blocked,
         "write_blocked_by": blocked,

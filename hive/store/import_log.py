@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 
 from hive import system
 from hive.errors import StoreError
-from hive.files import replace_file, sync_directory
+from hive.files import open_private, replace_file, sync_directory
 from hive.store.import_history import hash_name, marks_file, with_hashed_names
 
 CONTENT_BYTES_MAX: Final = 48 * 1_024
@@ -191,7 +191,7 @@ class ImportLog:
         try:
             self._carry_over()
             self.path.parent.mkdir(exist_ok=True, mode=0o700)
-            with self.path.open("ab") as file:
+            with open(self.path, "ab", opener=open_private) as file:
                 fcntl.flock(file, fcntl.LOCK_EX)
                 is_new = not file.tell()
                 file.write(b"\n" + _lines(blocks))  # the last line may be torn
@@ -231,7 +231,7 @@ class ImportLog:
         try:
             fcntl.flock(folder, fcntl.LOCK_EX)
             if not self.path.exists():
-                replace_file(self.path, _lines(_released_blocks(marks.read_bytes())))
+                replace_file(self.path, _lines(_released_blocks(marks.read_bytes())), mode=0o600)
         finally:
             os.close(folder)
 

@@ -7,7 +7,7 @@ does not cover `org/europe`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from typing import Annotated, Final
 
@@ -36,6 +36,8 @@ ACTIONS: Final[dict[str, int]] = {
     "issue_agent": ISSUE_AGENT,
 }
 ALL_ACTIONS: Final = (1 << len(ACTIONS)) - 1
+DEFAULT_ACTIONS: Final = ALL_ACTIONS & ~(FORGET_ANY | ISSUE_AGENT)
+"""What an agent may do if it is issued without a list of capabilities."""
 FOREVER_MS: Final = INTEGER_MAX
 """The expiry of a capability that is limited only by the validity of its chain."""
 
@@ -88,6 +90,17 @@ class Capability(Part):
 def without_assertions(capabilities: Sequence[Capability]) -> tuple[Capability, ...]:
     """Strips assertions from default grants. Policies rely on them, so they must be requested."""
     return tuple(replace(each, assertions=()) for each in capabilities)
+
+
+def default_prefix(capabilities: Sequence[Capability], is_private: Callable[[str], bool]) -> str:
+    """The default namespace that follows from an agent's rights, if nobody has chosen one.
+
+    Of the prefixes where it may add entries, this is the first private one, or else the first.
+    """
+    adding = [right for right in capabilities if right.actions & (REMEMBER | LINK | ENTITY)]
+    changing = [right for right in capabilities if right.actions & ~RECALL]
+    prefixes = [right.prefix for right in adding or changing or capabilities]
+    return next(filter(is_private, prefixes), next(iter(prefixes), ""))
 
 
 def is_narrower_place(regions: Sequence[str], wider: Sequence[str]) -> bool:

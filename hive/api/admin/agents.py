@@ -42,9 +42,11 @@ from hive.protocol.refusals import STORE_FAILED, STORE_FULL
 from hive.store.errors import DiskFull
 from hive.trust.capability import (
     ACTIONS,
+    CAPABILITY_COUNT_MAX,
     FOREVER_MS,
     Capability,
     covers_namespace,
+    default_prefix,
     without_assertions,
 )
 from hive.trust.crypto.keys import PublicKey
@@ -64,6 +66,11 @@ A small home thus stays as earlier releases know it, and half of the keyring is 
 
 def capabilities_of(plain: Sequence[Mapping[str, Any]]) -> tuple[Capability, ...]:
     """Capabilities as users write them: prefix, action names, regions, assertions."""
+    if len(plain) > CAPABILITY_COUNT_MAX:
+        raise ConfigError(
+            f"too many capabilities: {len(plain):,}, and the limit is {CAPABILITY_COUNT_MAX}",
+            hint="allow a common parent namespace, which includes those below it",
+        )
     found = []
     for each in plain:
         _require_capability(each)
@@ -96,11 +103,24 @@ def _require_capability(plain: Mapping[str, Any]) -> None:
 
 
 def _wanted(node: Node, plain: Sequence[Mapping[str, Any]]) -> tuple[Capability, ...]:
-    """The requested capabilities; by default all that the issuer may give, without assertions."""
+    """The requested capabilities; by default, the issuer's within `DEFAULT_ACTIONS`."""
     if plain:
         return _with_real_names(node, capabilities_of(plain))
+    rights = (replace(right, actions=right.actions) for right in _issuable(node))
+    return tuple(right for right in rights if right.actions)
+
+
+def _issuable(node: Node) -> tuple[Capability, ...]:
     found = node.identity.issuer_service.agent_parent()
     return without_assertions(issuable_of(found[0].record)) if found else ()
+
+
+def all_rights(node: Node) -> list[View]:
+    """All that this node may give an agent except assertions, as `capabilities_of` reads it."""
+    return [
+        {"prefix": right.prefix, "actions": names_of(right.actions), "regions": right.regions}
+        for right in _issuable(node)
+    ]
 
 
 def _with_real_names(node: Node, grants: Sequence[Capability]) -> tuple[Capability, ...]:
@@ -314,7 +334,7 @@ async def _issue_with_file(
 def _issued_before(node: Node, name: str, following: Digest) -> Signed[AgentRecord] | None:
     """The unrevoked agent that these ssh-agent keys belonged to before its key file was lost.
 
-    A new record would give it every capability of the issuer, and undo its rotations.
+    A new record would give it the default capabilities, and undo its rotations.
     """
     node.signers.refresh()
     known, trust = node.identity.renewal.agent(name), node.trust
@@ -328,7 +348,7 @@ def make_default(node: Node, made: AgentRecord) -> None:
     """Makes a home's first agent the default for commands."""
     if node.settings.agent:
         return
-    prefix = made.capabilities[0].prefix if made.capabilities else ""
+    prefix = default_prefix(made.capabilities, node.access.is_private)
     kept = config.load(node.home.config_file, environment={})
     node.settings, kept = (
         replace(each, agent=made.name, namespace=each.namespace or prefix)

@@ -13,7 +13,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hive.files import replace_file
+from hive.files import open_private, replace_file
 from hive.node import clocks
 from hive.node.reporting.logs import Log
 from hive.protocol.limits.bounded import BoundedMap
@@ -76,7 +76,7 @@ class ClaimNames:
             if self._line_count > 2 * self._kept_count + _SPARE_LINES:
                 self._rewrite(min(now_ms, self._confirmed_ms()))
             else:
-                with self._path.open("a", encoding="ascii") as file:
+                with open(self._path, "a", encoding="ascii", opener=open_private) as file:
                     file.write(f"\n{json.dumps([namespace, name, end_ms])}")
         except OSError as error:
             self._log.write("warning", "claim_name_not_saved", reason=str(error))
@@ -105,7 +105,7 @@ class ClaimNames:
         kept = {place: end for place in self.live(now_ms) if (end := self._ends.get(place))}
         partial = self._path.with_suffix(".partial")
         lines = (json.dumps([*place, end.saved_ms]) for place, end in kept.items())
-        replace_file(self._path, "\n".join(lines).encode("ascii"), temporary=partial)
+        replace_file(self._path, "\n".join(lines).encode("ascii"), temporary=partial, mode=0o600)
         self._line_count = self._kept_count = len(kept)
         for place in [place for place, _ in self._ends.items() if place not in kept]:
             self._ends.pop(place)

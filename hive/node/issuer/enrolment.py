@@ -25,6 +25,7 @@ from hive.custody.signer import HeldKey
 from hive.errors import ConfigError, NotPermitted, StateError, TransportError
 from hive.federation.file import newest, remedy_of
 from hive.federation.invites import WRITER, OrgInvite, checkpoint_of, parse_invite, read_token
+from hive.memory.namespaces import COMMONS
 from hive.node import clocks
 from hive.node.config import load, proxy_before_home
 from hive.node.home import (
@@ -54,7 +55,13 @@ from hive.protocol.consensus.history.checkpoint import start_from
 from hive.protocol.policy.vouching import ENFORCES_POLICIES, READS_NEW_FORMATS
 from hive.protocol.ports import PutMeta
 from hive.transport.tls.proxy import Proxy
-from hive.trust.capability import ISSUE_AGENT, without_assertions
+from hive.trust.capability import (
+    ISSUE_AGENT,
+    Capability,
+    covers_namespace,
+    default_prefix,
+    without_assertions,
+)
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.identity.invite import (
@@ -122,7 +129,8 @@ def join(
     request = node_request(invite, keyring, name, zone, cell)
     records, federation, leaf = run(enrol, path / LETTER_FILE, invite, request, via)
     node = cast("Signed[NodeRecord]", parse_untrusted(records[-1]))
-    made, prefixes = node.record, tuple[str, ...]()
+    made = node.record
+    rights: Sequence[Capability] = ()
     personal = personal_namespace(invite.capabilities)
     parent: Signed[NodeRecord] | Signed[IssuerRecord] = node
     agent_records: tuple[bytes, ...] = ()
@@ -143,13 +151,15 @@ def join(
         agent = cast("AgentRecord", parse_untrusted(agent_records[-1]).record)
         agent_name = agent.name
         records = tuple(dict.fromkeys((*records, *agent_records)))
-        prefixes = tuple(dict.fromkeys(right.prefix for right in agent.capabilities))
+        rights = agent.capabilities
+    # Only the inviter knows which other namespaces are private. It has put those first.
+    prefix = default_prefix(rights, lambda name: not covers_namespace(COMMONS, name))
     settings = replace(
         settings,
         name=made.name,
         agent=agent_name,
         federation=federation.hex(),
-        namespace=personal or settings.namespace or next(iter(prefixes), ""),
+        namespace=personal or settings.namespace or prefix,
         outbox=settings.outbox or bool(personal),
     )
     write_private(home.leaf, leaf)
@@ -162,7 +172,7 @@ def join(
         org=invite.org,
         place=NodePlace(made.region, made.zone, made.cell),
         agent=agent_name,
-        namespaces=prefixes,
+        namespaces=tuple(dict.fromkeys(right.prefix for right in rights)),
         custody_class=keyring.custody_class,
     )
 

@@ -106,6 +106,7 @@ class HnswGraph:
 
     def save(self, path: Path) -> None:
         """Writes the whole graph durably or raises `OSError`, which hnswlib does not."""
+        path.touch(0o600)  # hnswlib would create it by the umask
         self._index.save_index(str(path))
         if path.stat().st_size != self._index.index_file_size():
             raise OSError(

@@ -33,7 +33,7 @@ def write_checked(path: Path, chunks: Iterable[Chunk], *, syncs_name: bool = Tru
             yield chunk
         yield hashed.digest()
 
-    replace_file(path, with_checksum(), syncs_directory=syncs_name)
+    replace_file(path, with_checksum(), mode=0o600, syncs_directory=syncs_name)
     return hashed.hexdigest()
 
 

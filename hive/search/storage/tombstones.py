@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from hive import system
-from hive.files import replace_file, sync_directory
+from hive.files import open_private, replace_file, sync_directory
 
 RECORD_BYTES = 12
 
@@ -38,7 +38,7 @@ class TombstoneLog:
         """A synced log is durable on return."""
         self._rows.update(dict.fromkeys(row_ids))
         if self._path is not None:
-            with open(self._path, "ab", opener=_open_private) as file:
+            with open(self._path, "ab", opener=open_private) as file:
                 file.truncate(file.tell() // RECORD_BYTES * RECORD_BYTES)  # a full disk tore one
                 _write(file, row_ids)
                 if self._is_synced:
@@ -56,14 +56,10 @@ class TombstoneLog:
         if self._path is None:
             return
         if self._is_synced:
-            replace_file(self._path, map(_record, self._rows))
+            replace_file(self._path, map(_record, self._rows), mode=0o600)
         else:
-            with open(self._path, "wb", opener=_open_private) as file:
+            with open(self._path, "wb", opener=open_private) as file:
                 _write(file, self._rows)
-
-
-def _open_private(path: str, flags: int) -> int:
-    return os.open(path, flags, 0o600)
 
 
 def _write(file: BinaryIO, row_ids: Iterable[int]) -> None:

@@ -15,10 +15,10 @@ from urllib.parse import unquote_to_bytes
 
 import trio
 
+from hive.errors import TransportError
 from hive.server.mcp.fitting import to_json
 
 ANSWER_S: Final = 5
-"""A host that takes longer is treated as one without roots."""
 INPUT_NAME: Final = "roots"
 """The key of the request in `input_required`, and of the host's answer."""
 _ID_PREFIX: Final = "hive-roots-"
@@ -34,7 +34,10 @@ class RootRequests:
         self._waiting: dict[str, trio.MemorySendChannel[object]] = {}
 
     async def ask(self) -> list[str]:
-        """The host's folders. Empty if it offers none, answers with an error or is too slow."""
+        """The host's folders. Empty if it offers none, or answers with an error.
+
+        Raises `TransportError` if it is too slow, because a guess could choose another project.
+        """
         if not self._is_offered:
             return []
         id = f"{_ID_PREFIX}{next(self._numbers)}"
@@ -43,7 +46,11 @@ class RootRequests:
             await self._send(to_json({"jsonrpc": "2.0", "id": id, "method": "roots/list"}) + "\n")
             with trio.move_on_after(ANSWER_S):
                 return folders_of(await answers.receive())
-            return []
+            raise TransportError(
+                f"the host did not name its open folders within {ANSWER_S} s, so nothing was done",
+                hint="repeat the call. If that keeps failing, the user can give `hive mcp "
+                "--project` the project's path",
+            )
         finally:
             self._waiting.pop(id, None)
 

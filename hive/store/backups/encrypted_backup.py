@@ -12,7 +12,6 @@ secretstream's final tag ends the stream. The two digests tell a wrong passphras
 from __future__ import annotations
 
 import hashlib
-import os
 import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -20,6 +19,7 @@ from struct import Struct
 from typing import BinaryIO, Final
 
 from hive.errors import MalformedFrame, NotPermitted, StoreError
+from hive.files import open_private
 from hive.trust.crypto.secrets_at_rest import (
     INTERACTIVE,
     SALT_BYTES,
@@ -51,7 +51,7 @@ def encrypt(plain: Path, file: Path, passphrase: bytes, entropy: Callable[[int],
     sealer = StreamSealer(key)
     cost = INTERACTIVE.operations, INTERACTIVE.memory_bytes
     header = _HEADER.pack(MAGIC, *cost, salt, sealer.header, _key_digest(key))
-    with open(file, "xb", opener=_private) as output:
+    with open(file, "xb", opener=open_private) as output:
         output.write(header + hashlib.sha256(header).digest())
         for message in _messages_of(plain):
             output.write(_framed(sealer.seal(message)))
@@ -67,7 +67,7 @@ def decrypt(file: Path, plain: Path, passphrase: bytes) -> None:
     for name in messages:
         if not _FILE_NAME.fullmatch(name):
             raise _damaged(file, "it contains an invalid file name")
-        with open(plain / name.decode(), "xb", opener=_private) as output:
+        with open(plain / name.decode(), "xb", opener=open_private) as output:
             while chunk := next(messages, b""):
                 output.write(chunk)
 
@@ -127,10 +127,6 @@ def _framed(box: bytes) -> bytes:
 
 def _key_digest(key: bytes) -> bytes:
     return digest("hive/backup-key", key)
-
-
-def _private(path: str, flags: int) -> int:
-    return os.open(path, flags, 0o600)
 
 
 def _damaged(file: Path, reason: str) -> StoreError:

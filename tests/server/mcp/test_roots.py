@@ -6,6 +6,7 @@ import pytest
 import trio
 import trio.testing
 
+from hive.errors import HiveError
 from hive.server.mcp.roots import ANSWER_S, RootRequests, folders_of
 
 
@@ -21,19 +22,23 @@ def test_only_local_folders_count():
     [
         ({"roots": {}}, {"result": {"roots": [{"uri": "file:///shop"}]}}, (["/shop"], 1, 0)),
         ({"roots": {}}, {"error": {"code": -32_601, "message": "not found"}}, ([], 1, 0)),
-        ({"roots": {}}, None, ([], 1, ANSWER_S)),
+        ({"roots": {}}, None, ("retry", 1, ANSWER_S)),
         ({}, None, ([], 0, 0)),
     ],
     ids=["roots", "error", "silence", "not offered"],
 )
-def test_a_host_without_an_answer_has_no_roots(capabilities, answer, expected):
+def test_only_a_host_that_says_so_has_no_roots(capabilities, answer, expected):
     async def send(text):
         ids.append(json.loads(text)["id"])
         if answer:
             assert requests.receive({"id": ids[-1], **answer})
 
     async def main():
-        return await requests.ask(), len(ids), trio.current_time()
+        try:
+            folders = await requests.ask()
+        except HiveError as error:
+            folders = "retry" if error.is_retryable else "fail"
+        return folders, len(ids), trio.current_time()
 
     ids, requests = [], RootRequests(send)
     assert not requests.receive({"method": "initialize", "params": {"capabilities": capabilities}})

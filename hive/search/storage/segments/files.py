@@ -45,7 +45,7 @@ def write_arrays(path: Path, orgs: Sequence[bytes], arrays: Arrays) -> SegmentFi
     data = {name: array.ravel().view(np.uint8).data for name, array in arrays.items()}
     front = _padded([len(header).to_bytes(4) + header, *(data[name] for name in FRONT_ARRAYS)])
     rest = _padded([data[name] for name in rest_names])
-    replace_file(path, front + rest, syncs_directory=False)
+    replace_file(path, front + rest, mode=0o600, syncs_directory=False)
     size_bytes = sum(map(len, front + rest))
     front_bytes = sum(map(len, front))
     return SegmentFile(path.name, size_bytes, front_bytes, _checksum(front), _checksum(rest))
