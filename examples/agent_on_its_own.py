@@ -21,7 +21,7 @@ def main() -> None:
     """Remembers, recalls after a restart, and forgets."""
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "home"
-        made = initialise(home, name="laptop", org_name="home", agent_name="scribe", upgraded=True)
+        made = initialise(home, name="laptop", org_name="home", agent_name="scribe")
         print(f"federation {made.federation[:16]}…, agent {made.agent}")
 
         with connect(home) as hive:

@@ -22,7 +22,7 @@ with tempfile.TemporaryDirectory() as temporary:
     subprocess.run(create.split(), check=True, capture_output=True)
 
     unlock(TOKEN, PIN)
-    initialise(folder / "home", org_name="acme", custody=TOKEN, upgraded=True)
+    initialise(folder / "home", org_name="acme", custody=TOKEN)
     with connect(folder / "home") as memory:
         memory.call(
             "policy_propose", source='namespace = "acme/ledger"\ncustody = ["pkcs11"]', approve=True

@@ -13,7 +13,7 @@ from hive import connect, initialise
 def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "home"
-        initialise(home, upgraded=True)
+        initialise(home)
         with connect(home) as hive:
             report = hive.remember("Pump 7 passed its pressure test.")
             fact = hive.link(

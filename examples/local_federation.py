@@ -70,7 +70,7 @@ def federation(founder: str, *others: str) -> Iterator[list[Node]]:
     """Yields one node for each organisation. Afterwards it stops them and deletes their homes."""
     with tempfile.TemporaryDirectory() as folder, ExitStack() as cleanup:
         home = Path(folder, founder)
-        initialise(home, org_name=founder, name=f"{founder}-1", listen=ANY_PORT, upgraded=True)
+        initialise(home, org_name=founder, name=f"{founder}-1", listen=ANY_PORT)
         nodes = [Node(home, cleanup)]
         for org in others:
             admit(nodes[0].client, Path(folder, org))

@@ -15,7 +15,7 @@ def main() -> None:
     """Issues an agent with one capability, then tries operations outside it."""
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "home"
-        initialise(home, org_name="press", agent_name="editor", upgraded=True)
+        initialise(home, org_name="press", agent_name="editor")
         with connect(home) as hive:
             corner = {"prefix": "press/weather", "actions": ["remember", "recall"]}
             hive.call("agent_issue", name="forecaster", capabilities=[corner], hours=1)

@@ -20,7 +20,7 @@ def main() -> None:
     """One party exports; another, who knows only the federation's id, verifies."""
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "home"
-        made = initialise(home, org_name="clinic", upgraded=True)
+        made = initialise(home, org_name="clinic")
         with connect(home) as hive:
             hive.remember("Batch 7 was kept at 4 °C from Monday to Friday.", source="sensor 12")
             hive.remember("Batch 7 was released on Saturday.", source="release desk")

@@ -28,11 +28,6 @@ PRIVATE_WAIT_S: Final = 12
 PORTS: Final = range(7440, 7460)
 READY_WAIT_S: Final = 45
 COMPARE_WAIT_S: Final = 2
-OLD_FORMATS_COST: Final = (
-    "Note: this federation uses the old formats, so releases 0.1 and 0.2 can join, but a modified "
-    "node can backdate writes to avoid a policy, and the governance log is never pruned. "
-    "`hive upgrade` switches."
-)
 _OVERRIDES: Final = ("HIVE_LISTEN", "HIVE_ALSO_LISTEN", "HIVE_UDP_PORT", "HIVE_TLS_PORT")
 
 LISTEN = click.option(
@@ -51,9 +46,9 @@ ADVERTISE = click.option(
 UP = click.option("--up", "is_up", is_flag=True, help="Then start the node in the background.")
 UPGRADED = click.option(
     "--upgraded",
-    "is_upgraded",
     is_flag=True,
-    help="Start on the current formats, as after `hive upgrade`. Older releases cannot join.",
+    expose_value=False,
+    help="Start on the current formats. This is the default.",
 )
 OUTBOX = click.option(
     "--outbox", is_flag=True, help="Queue writes while the node is offline, as a laptop should."
@@ -193,19 +188,6 @@ def warn_of_foreign_home(session: Session) -> None:
             f"({unbroken(', '.join(others[:3]))}). Apache Hive uses this variable too; "
             "pass --home to keep the node's keys and store elsewhere"
         )
-
-
-def upgrade_new_home(session: Session, passphrase: Passphrase | None) -> None:
-    """Switches a new home to the current formats, with its own root key."""
-    from hive.client.client import connect
-
-    try:
-        with connect(session.home, passphrase) as client:
-            absent = client.call("upgrade_status")["orgs_without_known_nodes"]
-            client.call("upgrade", without=absent)
-    except HiveError as error:
-        error.hint += f"; the home is complete, so go on with `hive upgrade --home {session.home}`"
-        raise
 
 
 def finish(

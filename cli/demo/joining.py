@@ -20,7 +20,7 @@ def play(stage: Stage, federation: Federation) -> None:
     )
     began = time.perf_counter()
     with stage.busy("generating the founders' keys and signing the root"):
-        founded = federation.found(upgraded=True)
+        founded = federation.found()
     root = founded.root.record
     stage.good(
         f"root: {root.threshold} of {len(root.keys)} keys; federation "

@@ -33,14 +33,6 @@ from hive.federation.ceremony import (
     sign_ceremony,
 )
 from hive.federation.file import REVOCATION, Founded, read_federation, read_revocation
-from hive.federation.founding_upgrade import (
-    combine_upgrade,
-    has_upgrade,
-    propose_upgrade,
-    read_upgrade,
-    sign_upgrade,
-    upgrade_block,
-)
 from hive.federation.requests import org_fingerprint
 from hive.node import clocks
 from hive.trust.crypto.armour import PAGED_ARMOUR_BYTES_MAX
@@ -90,20 +82,13 @@ def make_card_file(
 
 
 def propose_federation(
-    session: Session,
-    cards: Sequence[Path],
-    name: str,
-    threshold: int,
-    output: Path,
-    *,
-    is_upgraded: bool = False,
+    session: Session, cards: Sequence[Path], name: str, threshold: int, output: Path
 ) -> None:
     """Writes a founding proposal. An existing file for the same cards is kept."""
     read = [_parsed(path, read_card) for path in cards]
 
     def make_at(now_ms: int) -> bytes:
-        proposal = propose_founding(read, name=name, threshold=threshold, now_ms=now_ms)
-        return proposal + upgrade_block(propose_upgrade(proposal) if is_upgraded else None)
+        return propose_founding(read, name=name, threshold=threshold, now_ms=now_ms)
 
     write_made_proposal(session, output, make_at)
 
@@ -138,10 +123,10 @@ def sign_file(
     _require_own(session, directory, records)
     _require_succession(keyring, directory, records)
     evidence = _parsed(proposal, lambda content: read_evidence(content, present_ms()))
-    session.say(review(_proposal_shown(records, evidence) | _upgrade_shown(untrusted)))
+    session.say(review(_proposal_shown(records, evidence)))
     if not is_agreed and sys.stdin.isatty():
         click.confirm("Sign this proposal?", abort=True, err=True)
-    signature = sign_ceremony(untrusted, keyring) + upgrade_block(sign_upgrade(untrusted, keyring))
+    signature = sign_ceremony(untrusted, keyring)
     write_made(session, output, signature, {"signed": str(proposal)})
 
 
@@ -277,11 +262,6 @@ def combine_files(
     try:
         proposed, signed = _content(proposal), [_content(path) for path in signatures]
         text = combine_ceremony(proposed, signed, present_ms(), founded)
-        if has_upgrade(proposed):
-            made = read_federation(text, present_ms())
-            text += upgrade_block(combine_upgrade(proposed, signed, made))
-        elif federation and founded and REVOCATION.encode() not in text:
-            text += upgrade_block(read_upgrade(_content(federation), founded))
     except HiveError as error:
         raise type(error)(str(error), hint=f"{error.hint} ({names})") from None
     write_made(session, output, text, _combined_shown(text))
@@ -291,12 +271,7 @@ def _combined_shown(text: bytes) -> dict[str, Any]:
     if REVOCATION.encode() in text:
         founded, revocation = read_revocation(text, present_ms())
         return revocation_shown(revocation.record, founded)
-    read_upgrade(text, founded := read_federation(text, present_ms()))
-    return _federation_shown(founded) | _upgrade_shown(text)
-
-
-def _upgrade_shown(text: bytes) -> dict[str, Any]:
-    return {"upgraded": "releases 0.1 and 0.2 cannot join"} if has_upgrade(text) else {}
+    return _federation_shown(read_federation(text, present_ms()))
 
 
 def show_file(session: Session, path: Path) -> None:
@@ -380,7 +355,7 @@ def _card_shown(card: Card) -> dict[str, Any]:
 
 def _proposal_file_shown(path: Path) -> dict[str, Any]:
     evidence = _parsed(path, lambda content: read_evidence(content, present_ms()))
-    return _proposal_shown(_parsed(path, read_ceremony), evidence) | _upgrade_shown(_content(path))
+    return _proposal_shown(_parsed(path, read_ceremony), evidence)
 
 
 def _proposal_shown(

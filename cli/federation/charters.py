@@ -61,8 +61,10 @@ def draft(
 def write_charter(session: Session, output: Path, file: CharterFile) -> None:
     """Writes a charter for the holders to sign."""
     write_made(session, output, file.to_text(), _describe(file))
-    last = "upgrade FILES" if file.signed.charter.action == UPGRADE_ACTION else "governance apply"
-    session.say(f"Next: `hive governance sign` by each holder, then `hive {last}`.")
+    if file.signed.charter.action == UPGRADE_ACTION:
+        session.say("This charter is not needed: a federation switches its formats by itself.")
+    else:
+        session.say("Next: `hive governance sign` by each holder, then `hive governance apply`.")
 
 
 def upgrade_charter(
@@ -119,7 +121,7 @@ def _describe(file: CharterFile) -> dict[str, Any]:
     what = {"action": charter.action, "federation": root.name, "drafted": moment(charter.at_ms)}
     signers = {"signed_by": file.signed.holders(root), "signatures_needed": root.threshold}
     if charter.action == UPGRADE_ACTION:
-        return {**what, "effect": "releases 0.1 and 0.2 are refused for good", **signers}
+        return {**what, "effect": "selects the current formats, which are the default", **signers}
     return {
         **what,
         "after_entry": charter.index,

@@ -164,12 +164,7 @@ def card(
 @UPGRADED
 @OUTPUT
 def propose(
-    session: Session,
-    cards: tuple[Path, ...],
-    name: str,
-    threshold: int,
-    output: Path,
-    is_upgraded: bool = False,
+    session: Session, cards: tuple[Path, ...], name: str, threshold: int, output: Path
 ) -> None:
     """Propose a federation from the founders' CARDS.
 
@@ -177,7 +172,7 @@ def propose(
     """
     from .ceremonies import propose_federation
 
-    propose_federation(session, cards, name, threshold, output, is_upgraded=is_upgraded)
+    propose_federation(session, cards, name, threshold, output)
 
 
 @command(

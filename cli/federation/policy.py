@@ -342,7 +342,7 @@ def describe_action(action: dict[str, Any]) -> str:
         ]
         lines.append(f"to approve: hive policy approve {id}")
         if gone := ", ".join(action.get("waits_for_departed", ())):
-            lines.append(f"still counts {gone}, which is no longer a member: run `hive upgrade`")
+            lines.append(f"still counts {gone}, which is no longer a member: see `hive doctor`")
     elif state == "prepared":
         lines.append(f"not active yet; waiting for {', '.join(action['waiting_for']) or 'voters'}")
     elif state == "approved":

@@ -47,7 +47,6 @@ _LABELS: Final = {
     "signatures_needed": "Signatures needed",
     "signed_by": "Signed by",
     "threshold": "Signatures needed",
-    "upgraded": "Compatibility",
     "voters": "Voters",
 }
 

@@ -67,7 +67,7 @@ def _identity(found: _Report) -> _Rows:
     if federation["root"]:
         yield "", f"its root is at version {federation['root']}"
     if federation.get("needs_upgrade"):
-        yield "Formats", "old, so a modified node can backdate writes; see `hive upgrade --dry-run`"
+        yield "Formats", "the governance log has not switched yet; see `hive doctor`"
     custody = node["custody_class"]
     is_unlocked = custody == "file-unlock"
     yield "Keys", "in files, with their passphrase beside them" if is_unlocked else custody

@@ -108,7 +108,6 @@ def init(
     founder_passphrase_fd: int | None,
     is_up: bool = False,
     custody: str = "",
-    is_upgraded: bool = False,
     outbox: bool = False,
     move: bool = False,
     into: str | None = None,
@@ -137,11 +136,6 @@ def init(
         raise click.UsageError("with --founder, the namespaces come from the federation file")
     if founder and assertions:
         raise click.UsageError("with --founder, the assertions come from the federation file")
-    if founder and is_upgraded:
-        raise click.UsageError(
-            "with --founder, the root's holders decide: use `hive upgrade`, "
-            "or `hive found propose --upgraded`"
-        )
     if founder is None:
         warn_ignored("without --founder", "--founder-passphrase-fd")
     founding: dict[str, Any] = {
@@ -182,10 +176,10 @@ def init(
         if if_missing:
             founding |= _names_in_settings(session, is_founding=founder is None)
         # Fail before prompting for a passphrase.
-        require_vacant(session.home, wants_upgrade=is_upgraded)
+        require_vacant(session.home)
         check_listen(session, listen, bootstrap if founder else (), is_up=is_up)
         if founder is None or federation is None:
-            made, passphrase = _found(session, founding, is_upgraded=is_upgraded)
+            made, passphrase = _found(session, founding)
         else:
             made, passphrase = _first_node(
                 session, founding, founder, federation, founder_passphrase_fd
@@ -194,13 +188,11 @@ def init(
     finish(session, made, passphrase, is_up=is_up, outbox=outbox, **more)
 
 
-def _found(
-    session: Session, founding: dict[str, Any], *, is_upgraded: bool
-) -> tuple[Made, Passphrase | None]:
+def _found(session: Session, founding: dict[str, Any]) -> tuple[Made, Passphrase | None]:
     from hive.node.home import initialise
 
     passphrase = keyring_passphrase(session)
-    made = initialise(session.home, passphrase=passphrase, upgraded=is_upgraded, **founding)
+    made = initialise(session.home, passphrase=passphrase, **founding)
     if founding["bootstrap"]:
         session.say(
             "Note: this is a new federation, so --bootstrap reaches only nodes that join it. "

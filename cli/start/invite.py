@@ -14,7 +14,7 @@ from ..common.files import write_once
 from ..common.flags import refuse_flags, typed_flags, warn_ignored
 from ..common.grants import allow_option, assertion_option, hours_option
 from ..common.inputs import CELL, NAMESPACE, NEW_FILE
-from ..common.new_node import OLD_FORMATS_COST, is_loopback
+from ..common.new_node import is_loopback
 from ..common.output import counted, table
 from ..common.session import Session
 from ..common.times import moment
@@ -207,8 +207,6 @@ def invite(
             if common
             else f"{name} will share no namespace with you; see --share."
         )
-        if made.get("upgraded") is False:  # an older node does not say
-            session.say(OLD_FORMATS_COST)
         session.say(
             f"Next: {name} runs `hive join INVITE --listen HOST:PORT --up` and tells you its "
             "fingerprint."

@@ -11,7 +11,6 @@ from hive.errors import HiveError, NotFound, StoreError
 from hive.files import inherit_owner
 
 from ..common.command import command
-from ..common.new_node import upgrade_new_home
 from ..common.output import STORE, counted, plain
 from ..common.session import Session
 from ..mcp.hosts import APPROVAL, INSTALLABLE
@@ -119,13 +118,10 @@ def _prepare(session: Session, setup: Setup) -> list[str]:
     from ..mcp.connection import LocalNode
 
     with closing(LocalNode(session)) as node:
-        is_new = not node.has_home
         node.ensure("", may_create=True)
     if not (folder := session.home / "mcp").exists():  # with it, hosts may replace the node
         folder.mkdir(mode=0o700, exist_ok=True)
         inherit_owner(folder)
-    if is_new:
-        upgrade_new_home(session, None)
     with session.client() as client:
         try:
             client.call("destination", agent=setup.agent)

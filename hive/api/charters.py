@@ -13,7 +13,6 @@ from hive.node.presentation.labels import full_label
 from hive.node.trust import signing
 from hive.protocol.certified_log.charter import (
     ENABLE,
-    UPGRADE_ACTION,
     VOTERS,
     Charter,
     SignedCharter,
@@ -59,24 +58,6 @@ def draft_charter(
         voters=chosen,
         faults=faults,
         issuers=_issuers(node, issuers) or target.issuers,
-    )
-    file = CharterFile(SignedCharter(charter), roots_of(node.trust))
-    return file.signed_by(node.keyring, now_ms) or file
-
-
-def draft_upgrade(node: Node) -> CharterFile:
-    """A charter that switches on the new formats, signed if the node holds a root key."""
-    root, now_ms = node.trust.root, signing.record_time_ms()
-    assert root is not None
-    charter = Charter(
-        action=UPGRADE_ACTION,
-        root=root.id,
-        generation=0,
-        index=0,
-        head=node.trust.federation,
-        at_ms=now_ms,
-        voters=(),
-        faults=0,
     )
     file = CharterFile(SignedCharter(charter), roots_of(node.trust))
     return file.signed_by(node.keyring, now_ms) or file

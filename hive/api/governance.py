@@ -13,6 +13,7 @@ from hive.errors import ConfigError, QuorumNotMet, StateError
 from hive.federation.file import holds_root
 from hive.node import clocks
 from hive.node.concurrency.waiting import until
+from hive.node.facades.governance import SWITCH_HINT
 from hive.node.monitoring.writes import describe_voters
 from hive.node.node import Node
 from hive.node.trust import signing
@@ -100,21 +101,18 @@ async def solo_charter(node: Node) -> bytes | None:
     return file.signed.to_body()
 
 
-async def require_protocol(node: Node, protocol: int) -> None:
-    """Upgrades the log if it is older. Raises `StateError` while older nodes take part in it."""
-    if node.governance.is_upgraded:  # a log that was just enabled may not have repeated that yet
-        protocol = max(protocol, NEW_FORMATS)
-    if protocol <= node.governance.status().protocol:
+async def require_protocol(node: Node, protocol: int = NEW_FORMATS) -> None:
+    """Upgrades the log now if it is older, as it is just after it was enabled.
+
+    Raises `QuorumNotMet`, or `StateError` if the leader refuses.
+    """
+    if max(protocol, NEW_FORMATS) <= node.governance.status().protocol:
         return
     try:
-        await propose(node, UPGRADE, bytes([protocol]))
+        await propose(node, UPGRADE, bytes([node.network.versions.floor]))
     except StateError as error:
-        names = ", ".join(node.governance.outdated(protocol))  # an old leader has none
-        cause = f"these nodes are older: {names}" if names else error
-        raise StateError(
-            f"this policy needs protocol {protocol} throughout the federation, but {cause}",
-            hint="upgrade and start those nodes, or revoke them; then propose it again",
-        ) from None
+        problem = f"the governance log cannot switch to the current formats: {error}"
+        raise StateError(problem, hint=SWITCH_HINT) from None
 
 
 async def require_listed_key(node: Node) -> None:

@@ -180,7 +180,7 @@ class NodeConfig:
     container's memory beyond 256 MiB, if that is less (at least 32)."""
     governance_archive: bool = False
     """Keep the whole governance log, and fetch what is missing. Voters and nodes with a
-    `postgres_url` always do; the others prune it after `hive upgrade`."""
+    `postgres_url` always do; the others prune it."""
     postgres_url: str = dataclasses.field(default="", repr=False)
     """`postgresql://USER@HOST/DATABASE` of this node's second durable copy and search index; empty
     for none. Needs the `[postgres]` extra and a server in the node's region."""

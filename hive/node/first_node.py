@@ -16,7 +16,6 @@ from hive.custody.signer import MissingPassphrase
 from hive.errors import ConfigError
 from hive.federation.cards import ISSUER_KEY
 from hive.federation.file import Founded, issuer_for, newest, read_federation
-from hive.federation.founding_upgrade import read_upgrade
 from hive.federation.rotation import follow_rotations
 from hive.node import clocks
 from hive.node.config import NodeConfig
@@ -36,7 +35,6 @@ from hive.node.home import (
 )
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.paths import read_path
-from hive.protocol.certified_log.upgrades import founding_writes
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import without_assertions
 from hive.trust.envelope import Signed
@@ -81,10 +79,7 @@ def initialise_member(
     settings = first_settings(name, agent_name, listen, advertise, bootstrap)
     now_ms = clocks.read().wall_us // 1_000
     founder_keys = open_founder(founder, founder_passphrase)
-    content = federation_file.read_bytes()
-    founded = read_federation(content, now_ms)
-    charter = read_upgrade(content, founded)
-    meta = founding_writes(charter, founded.state) if charter else []
+    founded = read_federation(federation_file.read_bytes(), now_ms)
     follow_rotations(founder_keys, founded.state)
     org = founded.org_of(founder_keys)
     if org_name not in ("", org.record.name):
@@ -97,7 +92,7 @@ def initialise_member(
         keep = keyring.supplant if ISSUER in keyring.names() else keyring.create  # when repeated
         keep(ISSUER, *founder_keys.material(ISSUER_KEY))
         keyring.ensure(AGENT_PREFIX + agent_name, custody)
-        return settle_first_node(path, keyring, founded, issuer, settings, place, meta)
+        return settle_first_node(path, keyring, founded, issuer, settings, place)
 
 
 def settle_first_node(

@@ -27,8 +27,6 @@ from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase, from_unlock_file, make_unlock_file
 from hive.custody.signer import KeyExists, MissingPassphrase, check_name
 from hive.errors import ConfigError, StateError, StoreError
-from hive.federation.file import read_envelopes
-from hive.federation.founding_upgrade import founding_upgrade
 from hive.files import DanglingLink, followed, remove, rename_durably
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
@@ -39,7 +37,6 @@ from hive.node.layout import CONFIG_FILE, MOVE_FOLDER, absent, control_socket
 from hive.node.ownership import require_owner
 from hive.node.placement import CELL, ZONE, require_place
 from hive.paths import read_path
-from hive.protocol.certified_log.upgrades import founding_writes
 from hive.protocol.policy.queued_writes import has_queued_writes
 from hive.protocol.ports import PutMeta, PutRecord, StoreReader
 from hive.store.backups.marks import RESTORED
@@ -241,15 +238,13 @@ class Made:
     custody_class: str
 
 
-def require_vacant(path: Path, *, wants_upgrade: bool = False) -> None:
+def require_vacant(path: Path) -> None:
     """Raises `StateError` if the folder is already a home or has a keyring."""
     home = Home(path)
     if home.is_unfinished:
         return
     if home.exists:
         hint = "choose another with --home, or use this one"
-        if wants_upgrade:
-            hint += "; if it has the old formats, `hive upgrade` switches it to the current ones"
         raise StateError(f"{path} is already a hive home", hint=hint)
     if system.exists(path / MOVE_FOLDER):
         raise absent(home.config_file)
@@ -403,11 +398,11 @@ def initialise(
     advertise: str = "",
     bootstrap: tuple[str, ...] = (),
     custody: str = "",
-    upgraded: bool = False,
+    upgraded: bool = True,
 ) -> Made:
     """Starts a federation of one organisation in a new folder; a failure leaves nothing.
 
-    `upgraded` selects the current formats, as `hive init --upgraded` does.
+    `upgraded` changes nothing: every federation starts on the current formats.
     """
     owned = namespaces or (org_name, COMMONS)
     require_org(org_name, owned, assertions)
@@ -439,8 +434,7 @@ def initialise(
         )
         made = laptop_federation(plan)
         settings = replace(settings, federation=made.root.id.hex(), namespace=owned[0])
-        meta = _current_formats(made.records, keyring, plan.now_ms) if upgraded else []
-        settle(Home(path), settings, made.records, meta)
+        settle(Home(path), settings, made.records)
     return Made(
         path=path,
         federation=settings.federation,
@@ -451,14 +445,6 @@ def initialise(
         namespaces=owned,
         custody_class=keyring.custody_class,
     )
-
-
-def _current_formats(records: Sequence[bytes], keyring: FileKeyring, now_ms: int) -> list[PutMeta]:
-    """The writes that start a new federation on the current formats, signed with its root key."""
-    # Every command imports this module, and these imports load most of the protocol.
-    founded = read_envelopes(records, now_ms)
-    charter = founding_upgrade(founded.root.record).signed(keyring.signer(ROOT))
-    return founding_writes(charter, founded.state)
 
 
 def with_keys_on_disk(place: NodePlace, keyring: FileKeyring) -> NodePlace:

@@ -11,10 +11,9 @@ from typing import Final
 
 from hive.custody.file import FileKeyring, create_keyring
 from hive.custody.passphrase import make_unlock_file
-from hive.federation.cards import ROOT_KEY, make_card, make_keys
+from hive.federation.cards import make_card, make_keys
 from hive.federation.ceremony import combine_ceremony, propose_founding, sign_ceremony
 from hive.federation.file import Founded, read_federation
-from hive.federation.founding_upgrade import propose_upgrade, upgrade_block
 from hive.federation.governance_files import CharterFile
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks, config
@@ -42,18 +41,10 @@ FIRST: Final = placement(ORGS, 1)
 SECOND: Final = placement(ORGS, 2)
 
 
-def complete_founding(
-    proposal: bytes, keyrings: Sequence[FileKeyring], now_ms: int, *, upgraded: bool
-) -> bytes:
+def complete_founding(proposal: bytes, keyrings: Sequence[FileKeyring], now_ms: int) -> bytes:
     """Signs a founding proposal with every founder's keyring, and returns the federation file."""
     signatures = [sign_ceremony(proposal, keyring) for keyring in keyrings]
-    file = combine_ceremony(proposal, signatures, now_ms)
-    if not upgraded:
-        return file
-    charter = propose_upgrade(proposal)
-    for keyring in keyrings:
-        charter = charter.signed(keyring.signer(ROOT_KEY))
-    return file + upgrade_block(charter)
+    return combine_ceremony(proposal, signatures, now_ms)
 
 
 @dataclass(slots=True)
@@ -68,11 +59,8 @@ class Federation:
 
     # Founding.
 
-    def found(self, *, upgraded: bool = False) -> Founded:
-        """Each founder makes keys and a card, and all sign. Any two can act as the root.
-
-        With `upgraded`, the federation starts on the current formats.
-        """
+    def found(self) -> Founded:
+        """Each founder makes keys and a card, and all sign. Any two can act as the root."""
         rings = [self._founder(org) for org in self.orgs]
         cards = [
             make_card(ring, name=org, namespaces=(org, COMMONS))
@@ -83,7 +71,7 @@ class Federation:
         proposal = propose_founding(
             cards, name="demo", threshold=threshold, now_ms=now_ms, freshness_threshold=threshold
         )
-        self.file = complete_founding(proposal, rings, now_ms, upgraded=upgraded)
+        self.file = complete_founding(proposal, rings, now_ms)
         self.federation_file.write_bytes(self.file)
         return read_federation(self.file, now_ms)
 

@@ -25,15 +25,9 @@ async def _call(machine: Machine, operation: str, **arguments: Any) -> dict[str,
     return await machine.call(operation, None, arguments)
 
 
-async def found(machine: Machine, org: str, *, is_upgraded: bool = False) -> None:
+async def found(machine: Machine, org: str) -> None:
     """`hive init --up`."""
-    initialise(
-        machine.home.path,
-        name=machine.name,
-        org_name=org,
-        listen=machine.listen,
-        upgraded=is_upgraded,
-    )
+    initialise(machine.home.path, name=machine.name, org_name=org, listen=machine.listen)
     await first_start(machine)
 
 

@@ -327,16 +327,14 @@ def run_world(
     *,
     setup: Scenario[object] | None = None,
     names: tuple[str, ...] = NAMES,
-    is_upgraded: bool = True,
     is_governed: bool = True,
 ) -> T:
     """Runs `scenario` on a settled federation and returns its result.
 
     `setup` runs once per process, and every run starts from the homes that it left. Without
-    `is_upgraded`, the federation has had neither `hive governance enable` nor `hive upgrade`.
-    Without `is_governed`, it comes from `hive init --upgraded`. `setup` may add machines.
+    `is_governed`, the federation has no governance log. `setup` may add machines.
     """
-    images, wall_us = _template(names, is_upgraded, setup, is_governed)
+    images, wall_us = _template(names, setup, is_governed)
 
     async def resume(world: World) -> T:
         for name, image in images.items():
@@ -351,16 +349,13 @@ def run_world(
 
 @lru_cache(maxsize=32)
 def _template(
-    names: tuple[str, ...],
-    is_upgraded: bool,
-    setup: Scenario[object] | None,
-    is_governed: bool = True,
+    names: tuple[str, ...], setup: Scenario[object] | None, is_governed: bool
 ) -> tuple[Mapping[str, Image], int]:
     """The homes of a stopped federation, and the wall time at which it had stopped."""
 
     async def build(world: World) -> tuple[Mapping[str, Image], int]:
         founder, *others = world.machines.values()
-        await operators.found(founder, world.org_of(founder.name), is_upgraded=not is_governed)
+        await operators.found(founder, world.org_of(founder.name))
         for machine in others:
             if (issuer := world.machines[world.issuer_of(machine.name)]) is machine:
                 await operators.enrol_org(founder, machine, world.org_of(machine.name))
@@ -368,10 +363,10 @@ def _template(
                 await operators.enrol_node(issuer, machine)
         await world.settle()
         await world.await_first_catch_ups()
-        if is_upgraded and is_governed:
+        if is_governed:
             await operators.enable_governance(founder)
             await world.settle()
-            await world.call(founder.name, "upgrade")
+            await world.call(founder.name, "upgrade")  # waits for the switch
             await world.settle()
         if setup:
             await setup(world)
@@ -383,9 +378,7 @@ def _template(
         return images, (world.now_ms // 1_000 + 1) * SECOND_US
 
     environment = Environment("template", FOUNDED_AT_US)
-    return load_or_build(
-        (names, is_upgraded, is_governed), setup, lambda: _run(environment, names, build)
-    )
+    return load_or_build((names, is_governed), setup, lambda: _run(environment, names, build))
 
 
 def _run(environment: Environment, names: tuple[str, ...], scenario: Scenario[T]) -> T:

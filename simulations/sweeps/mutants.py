@@ -307,7 +307,7 @@ _BOUND: Final = (("residency.commons/bound", '["eu"]'),)
 
 def _governed(name: str, promise: str, around: Around | None, **section: object) -> Mutant:
     """A mutant in the governance scenario, with no random faults and with these settings."""
-    quiet = {"voter_changes": 0, "races": [], "pruned_percent": 0}
+    quiet = {"voter_changes": 0, "races": []}
     section = {"liars": int("lies" in section), **quiet} | section
     settings = [(f"governance.{key}", json.dumps(value)) for key, value in section.items()]
     return Mutant(
@@ -371,14 +371,12 @@ _GOVERNANCE: Final = (
         "obeys a backdated forget",
         "P6",
         returning(None, "watermark_check.required_watermark"),
-        pruned_percent=100,
         operations=0,
     ),
     _governed(
         "omits heads from a branch",
         "P10",
         defects.omits_heads,
-        pruned_percent=100,
     ),
     _spending("answers before the charge commits", defects.answers_before_charging),
     _spending("accepts a voucher twice", returning(False, "aggregates.budgets.is_used")),

@@ -115,8 +115,6 @@ class WorldConfig:
     """The first organisations, up to this many, hold a root key and attest freshness."""
     small_dht: bool = False
     """Shrinks the DHT's buckets, so that a node meets only some others, as in a larger network."""
-    upgraded_percent: int = 75
-    """The share of seeds on the current formats. With voters, `pruned_percent` decides instead."""
     frame_cost_us: int = 0
     """The CPU time that a node takes for each frame that it receives."""
     delta_cost_us: int = 0
@@ -160,7 +158,6 @@ class WorldConfig:
         _require_between(self, "org_skew", 0, SKEW_MAX)
         _require_between(self, "cluster_skew", 0, SKEW_MAX)
         _require_between(self, "root_holders", 1, KEY_COUNT_MAX)
-        _require_between(self, "upgraded_percent", 0, 100)
         _require_between(self, "frame_cost_us", 0, COST_US_MAX)
         _require_between(self, "delta_cost_us", 0, COST_US_MAX)
 
@@ -311,7 +308,10 @@ _SWITCHES: Final = {
     "clients": "length",
 }
 """For each table, the key that enables it. While that key is 0, the others have no effect."""
-_NOT_DRAWN: Final = ("level", "regions", "zones", "loss", "upgraded_percent")
+_NOT_DRAWN: Final = ("level", "regions", "zones", "loss")
+_RETIRED_KEYS: Final = (("world", "upgraded_percent"), ("governance", "pruned_percent"))
+_RETIRED_OCCURRENCE: Final = "current formats"
+"""Stored scenarios and cases can have these keys and this occurrence, which are ignored."""
 """The keys of `[world]` that also apply to a drawn shape."""
 _KINDS: Final = {
     bool: "true or false",
@@ -362,7 +362,7 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     events = _events(file, data, parts["world"], parts["phases"])
     about, faults = data.get("about", ""), _fault_probabilities(file, data)
     exercises = _names(file, data, "exercises", PROMISES)
-    occurs = _names(file, data, "occurs", OCCURRENCES)
+    occurs = _names(file, data, "occurs", OCCURRENCES, ignored=_RETIRED_OCCURRENCE)
     residency = _residency(file, data, parts["world"].regions)
     if parts["governance"].voters > parts["world"].nodes:
         raise file.wrong("voters must not exceed the number of nodes", "governance", "voters")
@@ -473,8 +473,6 @@ def _years_problem(parts: Mapping[str, Any], *excluded: object) -> str:
     world, governance = parts["world"], parts["governance"]
     if not governance.voters or world.nodes < max(governance.voters, len(world.orgs)) + ROLE_COUNT:
         return f"years need voters, and {ROLE_COUNT} nodes that are neither voters nor issuers"
-    if governance.pruned_percent < 100:
-        return "years need the upgraded formats: set governance.pruned_percent = 100"
     changes = parts["liars"].count, parts["users"].revoke_count, parts["durability"].writes
     races = governance.liars, governance.voter_changes, governance.races
     if any((*excluded, *changes, *races, governance.aggregates, governance.reads)):
@@ -521,11 +519,17 @@ def _fault_probabilities(file: _File, data: Mapping[str, Any]) -> tuple[tuple[st
 
 
 def _names(
-    file: _File, data: Mapping[str, Any], key: str, known: Collection[str]
+    file: _File,
+    data: Mapping[str, Any],
+    key: str,
+    known: Collection[str],
+    *,
+    ignored: str | None = None,
 ) -> tuple[str, ...]:
     given = data.get(key, ())
     if not isinstance(given, list | tuple):
         raise file.wrong(f"{key} must be a list", "", key, hint=f'{key} = ["…"]')
+    given = [each for each in given if each != ignored]
     wrong = [each for each in given if not isinstance(each, str) or each not in known]
     if wrong:
         hint = f"one of: {', '.join(known)}"
@@ -572,6 +576,7 @@ def _build_section(file: _File, cls: type, given: dict[str, Any], section: str) 
     """Builds one section. Its class's error messages must start with the invalid key."""
     names = {_USERS.get(key, key): key for key in given} if section == "users" else {}
     given = {_USERS.get(key, key) if names else key: value for key, value in given.items()}
+    given = {key: value for key, value in given.items() if (section, key) not in _RETIRED_KEYS}
     defaults = {each.name: each.default for each in fields(cls)}
     file.refuse_unknown(given, set(defaults), section)
     for key, value in given.items():

@@ -68,8 +68,6 @@ COMMENTS: Final[dict[str, str]] = {
     "some of the others, as in a larger network, and a run costs less.",
     "world.frame_cost_us": "A node's CPU time for each frame that it receives, in microseconds.",
     "world.delta_cost_us": "The same for each new delta or trust record.",
-    "world.upgraded_percent": "The share of seeds that use the current formats. With voters, "
-    "governance.pruned_percent decides instead.",
     "shape": "Each seed draws its nodes, organisations, clusters, cells, DHT size and preset, "
     "instead of taking them from [world]. Larger networks get a longer warm_s, and some smaller "
     "ones three times inject_s.",
@@ -135,9 +133,7 @@ COMMENTS: Final[dict[str, str]] = {
     "governance.operations": "Increments of a replicated counter, which check G1.",
     "governance.voter_changes": "Changes to the set of voters.",
     "governance.backdated_writes": "Writes with a timestamp in the past, which check P10.",
-    "governance.backdated_forgets": "1 adds a forget dated before its policy to the upgraded "
-    "seeds, which checks P6.",
-    "governance.pruned_percent": "The share of seeds in which the log is upgraded and pruned.",
+    "governance.backdated_forgets": "1 adds a forget dated before its policy, which checks P6.",
     "governance.races": "Faults that hit a writer during a policy change, which check P6. Each "
     f"seed draws one. Needs inject_s of at least {RACE_PHASE_S_MIN}. Any of: {_listed(RACES)}.",
     "governance.aggregates": "Private aggregate queries, which check P16. Needs operations = 0 and "
@@ -157,7 +153,7 @@ COMMENTS: Final[dict[str, str]] = {
     "collection": "The collection of trust records that nothing cites.",
     "collection.keep_s": "Seconds after its expiry at which such a record goes; 0 means 30 days.",
     "years": "After the other phases, the federation lives on for years, and the cost of a node is "
-    "measured. It needs voters, pruned_percent = 100, three other nodes that are not issuers, and "
+    "measured. It needs voters, three other nodes that are not issuers, and "
     "no faults or liars.",
     "years.count": "Number of years, at least 3. 0 disables this table.",
     "years.periods": "Active periods in a year: 2, 3, 4, 6, 8, 12 or 24. All nodes are stopped "

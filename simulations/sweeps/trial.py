@@ -17,7 +17,6 @@ from hive.errors import ConfigError, StoreError
 from hive.node.config import NodeConfig
 from hive.node.network.presets import datagram_config
 from hive.node.peer_settings import peer_config
-from hive.protocol.consensus.service import SubmitCharter
 from hive.protocol.events import Endpoint
 from hive.protocol.peer import Peer
 from hive.trust.identity.issuing import NODE_QUOTA, NodePlace
@@ -52,7 +51,6 @@ from ..peers.faults.catalogue import Absent, Fault, PartialView, start_again
 from ..peers.faults.planned import planned_faults
 from ..peers.faults.replacement import Replacement
 from ..peers.faults.swarm import WRITE_BURST, FaultScope, draw_faults
-from ..peers.governance.charters import upgrade
 from ..peers.governance.policies import race_faults, race_of
 from ..peers.governance.workload import GovernanceWorkload, shortened
 from ..peers.invariants.coverage import Coverage, note_rings
@@ -165,7 +163,6 @@ def parse_case(text: str) -> Case:
         )
     try:
         scenario = of_plain(data["scenario"], str(data["name"]), SCENARIOS, text)
-        scenario = _with_saved_formats(scenario, data["scenario"])
         require_room(scenario)
         if not isinstance(data["seed"], int) or not 0 <= data["seed"] < SEED_END:
             line = line_of(text, "", "seed")
@@ -187,15 +184,6 @@ def parse_case(text: str) -> Case:
         raise ConfigError(
             f"the case has a missing or invalid field: {error}", hint=_CASE_HINT
         ) from None
-
-
-def _with_saved_formats(scenario: Scenario, saved: dict[str, Any]) -> Scenario:
-    """A case that does not name its formats was saved when the old ones were the default."""
-    if not scenario.clients.length and "upgraded_percent" not in saved.get("world", {}):
-        scenario = replace(scenario, world=replace(scenario.world, upgraded_percent=0))
-    if scenario.governance.voters and "pruned_percent" not in saved["governance"]:
-        scenario = replace(scenario, governance=replace(scenario.governance, pruned_percent=0))
-    return scenario
 
 
 def _with_table(scenario: Scenario, data: dict[str, Any], text: str) -> Scenario:
@@ -507,7 +495,6 @@ class Trial:
         """Starts the nodes 100 ms apart. Each bootstraps from up to three running nodes."""
         stream = Stream(_key(self.case.seed), "bootstrap")
         absent = [fault.node for fault in self.case.faults if isinstance(fault, Absent)]
-        self._draw_formats()
         if isinstance(self.world, FleetWorld):
             self.world.start_joined([x for x in self.world.nodes if x.number not in absent])
             return
@@ -517,12 +504,6 @@ class Trial:
                 earlier = [other for other in self.world.nodes[: node.number] if other.is_up]
                 known = [other.identity.endpoint for other in stream.sample(earlier, 3)]
                 self.world.start(node, known)
-
-    def _draw_formats(self) -> None:
-        """Founds some federations on the current formats. A governance log upgrades by itself."""
-        world, percent = self.world, self.case.scenario.world.upgraded_percent
-        if self.governance is None and Stream(world.seed, "formats").below(100) < percent:
-            world.start_commands.append(SubmitCharter(upgrade(world.federation)))
 
     def _timeline(self) -> list[tuple[int, Callable[[], None]]]:
         """All scheduled faults and actions in time order. Ties are broken deterministically."""
@@ -602,8 +583,6 @@ class Trial:
         for node in world.nodes:
             world.links.note_drops(node)
             note_rings(world, node)
-        if any(node.is_up and node.machine.core.formats.is_upgraded for node in world.nodes):
-            world.note("current formats")
         traffic = world.network.traffic_table()
         revoked = [fault.node for fault in self.case.faults if isinstance(fault, PartialView)]
         revoked += [deed.of for deed in self.case.deeds if isinstance(deed, Revoke)]

@@ -53,7 +53,6 @@ from hive.trust.identity.departures import Departure, departures
 from hive.trust.records import OrgRecord
 from hive.trust.revocation import RETIRED
 from hive.wire.ids import RecordId
-from hive.wire.version import NEW_FORMATS
 
 POLL_S: Final = 0.2
 PAGE_COUNT: Final = 256
@@ -243,9 +242,6 @@ def _require_dispensable(node: Node, org: OrgRecord) -> list[str]:
             problem = f"without {org.name}, the governance log would have no quorum"
             raise StateError(problem, hint=f"first {hint}")
         warnings.append(f"{org.name} no longer votes in the governance log; {hint}")
-    pending = (each for each in node.approvals.actions() if each.state == "pending")
-    if not node.governance.is_upgraded and any(each.involves(org.inception) for each in pending):
-        warnings.append(f"pending approvals will wait for {org.name} until you run `hive upgrade`")
     return warnings
 
 
@@ -284,15 +280,11 @@ async def org_forget(
         return done
     if node.governance.is_enabled:
         await read_index(node)
-    if not node.governance.is_upgraded:
-        raise StateError(
-            "earlier releases would ignore this forget", hint="run `hive upgrade` first"
-        )
     if dry_run:
         await solo_charter(node)
         return done
     await enable_solo(node)
-    await require_protocol(node, NEW_FORMATS)
+    await require_protocol(node)
     own = Party(node.own.org, node.identity.org_requests.ledger.org_name)
     for namespace, some in targets.items():
         drafts = [for_departed(draft) for _, draft in forgetting(some, reason)]

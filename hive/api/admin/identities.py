@@ -35,7 +35,7 @@ from hive.node.node import Node
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.presentation.views import View
 from hive.node.trust import signing
-from hive.node.trust.seals import NOT_COLLECTED, heads_signed_by, require_room
+from hive.node.trust.seals import NOT_COLLECTED
 from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_assertions
 from hive.trust.crypto.armour import armour, unarmour
@@ -176,7 +176,6 @@ async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custo
             f"no key {name!r} on this node", hint="use `node`, or an agent from `hive agent list`"
         )
     _require_rotatable(node, name, old)
-    _require_sealable(node, old.record)
     outside = node.signers.outside if key_name in node.signers.outside.names() else None
     revealed = (outside or node.keyring).next_signer(key_name)
     following = await _following(node, name, key_name, ssh_key, custody)
@@ -221,7 +220,6 @@ async def _rotate_derived(node: Node, agent: Signed[AgentRecord]) -> View:
     revealed = derived.find(old.name, generation, old.next_key_digest)
     if revealed is None:
         raise next_key_missing(old.name)
-    _require_sealable(node, old)
     make = partial(
         next_generation,
         old=agent,
@@ -233,12 +231,6 @@ async def _rotate_derived(node: Node, agent: Signed[AgentRecord]) -> View:
     await admit_own(node, (await signed_by_issuer(node, old, revealed, make)).records)
     node.agents.follow_rotation(Inception(old.inception))
     return await _seal_old_key(node, name, key_name, revealed)
-
-
-def _require_sealable(node: Node, old: Member) -> None:
-    """Refuses to begin a rotation whose old key could not be revoked."""
-    if not node.governance.is_upgraded:
-        require_room(len(heads_signed_by(node.store, old)), may_page=False)
 
 
 async def _seal_old_key(node: Node, name: str, key_name: str, revealed: Signer) -> View:

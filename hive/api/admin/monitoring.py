@@ -9,6 +9,7 @@ import trio
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.roster_gaps import may_have_other_nodes
+from hive.node.concurrency.waiting import until
 from hive.node.monitoring import (
     health,
     network_checks,
@@ -28,10 +29,8 @@ from hive.protocol.durability.commands import MeasureLag
 
 FIRST_STATEMENT_LOOKS: Final = 50
 LOOK_S: Final = 0.01
-UPGRADE_ADVICE: Final = (
-    "Every known node reads the formats of protocol 7. `hive upgrade` switches them on: they scale "
-    "further and stop backdating, and releases 0.1 and 0.2 can then no longer join."
-)
+SWITCH_WAIT_S: Final = 2
+"""How long `doctor` lets a log that has just started switch its formats."""
 
 
 async def becomes_fresh(call: Call) -> bool:
@@ -98,11 +97,8 @@ async def doctor(call: Call) -> View:
     await becomes_fresh(call)
     await await_first_lease(call.node)
     await call.node.driver.ask(MeasureLag(may_connect=True))
-    is_new = call.node.networking.first_catch_up.is_pending()  # it may not know of an upgrade yet
-    governance = call.node.governance
-    should_upgrade = governance.are_old_formats_a_risk() and governance.is_ready_to_upgrade()
-    advice = [UPGRADE_ADVICE] if should_upgrade and not is_new else []
-    advice += network_checks.release_advice(call.node)
+    await until(lambda: not call.node.governance.is_switching, LOOK_S, SWITCH_WAIT_S)
+    advice = network_checks.release_advice(call.node)
     advice += partners.advice(call.node) + renewals.advice(call.node, call.now_ms)
     advice += custody.advice(call.node) + standby_roles.advice(call.node)
     single_copies, backup_advice = await copies.single_copy_report(call.node)

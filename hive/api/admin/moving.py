@@ -79,7 +79,7 @@ async def survey_of(node: Node, entries: OwnEntries) -> Survey:
     counts = Counter(namespace for _, namespace, _ in moving)
     dropped = lost_in_move(node.home.path, node.store)
     if GOVERNANCE_LOG in dropped and not node.governance.is_enabled:
-        dropped.remove(GOVERNANCE_LOG)  # `hive upgrade` alone also stores its charter there
+        dropped.remove(GOVERNANCE_LOG)  # a home without a log can have an old charter there
     return Survey(
         owned=list(dict.fromkeys(name for each in orgs for name in each.namespaces)),
         namespaces=dict(counts),

@@ -130,7 +130,7 @@ async def org_invite(
         "shared": list(invite.shared),
         "addresses": list(invite.addresses),
         "relays": list(reachable.relays),
-        "upgraded": node.governance.is_upgraded,
+        "upgraded": not node.governance.is_switching,
     }
 
 

@@ -263,8 +263,7 @@ def propose(
 ) -> View:
     """The proposal that keepers of this organisation, or holders of the root, sign by mail."""
     subject, _ = _subject_and_voice(node, name, kind, reason, by)
-    heads, may_page = [] if keep_nothing else _heads_of(node, subject), node.governance.is_upgraded
-    seal = [] if keep_nothing else seal_of(node.store, heads, collected, may_page=may_page)
+    seal = [] if keep_nothing else seal_of(node.store, _heads_of(node, subject), collected)
     return _proposal_writer(node, name, kind, reason, by, seal, collected)()
 
 

@@ -1,1 +1,1 @@
-"""Operations on policies, the actions that wait for approval, and the upgrade that they need."""
+"""Operations on policies, the actions that wait for approval, and the log's formats."""

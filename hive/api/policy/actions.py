@@ -76,7 +76,7 @@ class ActionView(Warned):
 
     A write is `done` once it meets its durability class. `ids` are its deltas, for `wait_durable`.
     `departed` is the former member whose memories a forget erases. `waits_for_departed` lists
-    former members that count as approvers until `hive upgrade`.
+    former members that count as approvers until the governance log has switched its formats.
     """
 
     id: str
@@ -370,7 +370,7 @@ def view(call: Call, action: Action) -> ActionView:
             found["follow_up"] = outcome.follow_up.hex()
     if proposal.departed:
         found["departed"] = proposal.departed.org_name
-    if action.state == "pending" and not call.node.governance.is_upgraded:
+    if action.state == "pending" and call.node.governance.is_switching:
         gone = departures(call.node.trust).values()
         if names := [each.name for each in gone if action.involves(each.org)]:
             found["waits_for_departed"] = names

@@ -11,7 +11,6 @@ from hive.api.governance import enable_solo, propose, require_protocol, solo_cha
 from hive.api.policy import actions
 from hive.api.policy.actions import WAIT_S, ActionView, Wait, concerns, refresh
 from hive.api.policy.changes import Changes, changes
-from hive.api.policy.upgrade import protocol_for_policy
 from hive.errors import ConfigError, NotPermitted
 from hive.memory.deltas.delta import ACTION_OF
 from hive.policy import dead_rules, document
@@ -158,9 +157,8 @@ async def policy_propose(
         _require_approver(call, action)
     policy = document.parse(action.proposal.source)
     changed = changes(call, action.proposal)
-    protocol = await protocol_for_policy(call, policy)  # may refuse, and a log cannot be undone
     await enable_solo(call.node)
-    await require_protocol(call.node, protocol)
+    await require_protocol(call.node, policy.protocol)
     await propose(call.node, PROPOSE, action.proposal.to_body())
     found = actions.view(call, action)
     if approve:
@@ -174,7 +172,6 @@ async def check_proposal(call: Call, source: str) -> None:
     """Raises what `policy_propose` with `approve` would before its first effect."""
     action = _checked(call, source)
     _require_approver(call, action)
-    await protocol_for_policy(call, document.parse(action.proposal.source))
     await solo_charter(call.node)
 
 

@@ -23,12 +23,15 @@ from hive.protocol.coordination.leases import Lease, OrdererLeases
 from hive.protocol.roster.members import Member
 from hive.protocol.state.past import Past
 from hive.trust.records import OrgRecord
-from hive.wire.ids import PeerId, peer_id
-from hive.wire.version import NEW_FORMATS
+from hive.wire.ids import PeerId
 
 if TYPE_CHECKING:
     from hive.node.facades.driving import Driving
 CLOSE_WAIT_S: Final = 1.0
+SWITCH_HINT: Final = (
+    "start the voters, and install this release on them; `hive governance status` lists them. "
+    "The log then switches by itself"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,9 +81,15 @@ class Governance:
         return self._core.policies.has_log()
 
     @property
-    def is_upgraded(self) -> bool:
-        """Whether the formats of protocol 7 are switched on, with or without a log."""
-        return self._core.formats.is_upgraded
+    def is_switching(self) -> bool:
+        """Whether there is a log that has not switched to the current formats yet."""
+        log = self._log
+        return log.is_enabled and not log.is_catching_up and not log.ledger.is_upgraded
+
+    def describe_switch(self) -> str:
+        """What a log that `is_switching` waits for."""
+        refusal = self._log.upgrades.refusal
+        return f"the leader refuses, because {refusal}" if refusal else self.describe_voters()
 
     @property
     def is_leader(self) -> bool:
@@ -90,14 +99,21 @@ class Governance:
     def voters(self) -> VoterSet:
         return self._log.ledger.voters
 
+    def _electorate(self) -> list[Voter]:
+        voters = self.voters
+        return [voter for voter in voters.members if voter.peer in voters.configuration.electorate]
+
+    def absent_voters(self) -> list[Voter]:
+        """The voters that are not connected to this node."""
+        present = self._core.own.peer, *self._core.connected
+        return [voter for voter in self._electorate() if voter.peer not in present]
+
     def describe_voters(self) -> str:
         """Names the voters that are not connected to this node, or all voters if all are."""
-        core, voters = self._core, self.voters
-        electorate = [x for x in voters.members if x.peer in voters.configuration.electorate]
-        absent = [each for each in electorate if each.peer not in (core.own.peer, *core.connected)]
+        absent = self.absent_voters()
         state = "is not connected to" if absent else "is waiting for"
-        names = listed_names(each.name for each in absent or electorate)
-        return f"node {core.own.name} {state} these voters: {names}"
+        names = listed_names(voter.name for voter in absent or self._electorate())
+        return f"node {self._core.own.name} {state} these voters: {names}"
 
     def status(self) -> LogStatus:
         log, ledger = self._log, self._log.ledger
@@ -141,16 +157,12 @@ class Governance:
                 "this node is listed as a voter but lost its store, so it does not vote: "
                 "remove it with `hive governance voters`"
             )
-        if outdated := ", ".join(self.outdated(log.ledger.protocol)):
-            warnings.append(f"these nodes are excluded from the log until upgraded: {outdated}")
+        if self.is_switching:
+            warnings.append(f"the log has not switched its formats: {self.describe_switch()}")
         if missing := self.missing_history():
             warnings.append(f"{missing}: {missing.hint}")
         if log.is_catching_up or (log.sync.is_backfilling and not missing):
             warnings.append("this node is still fetching the log")
-        if log.sync.has_oversized_snapshot and not log.ledger.is_upgraded:
-            warnings.append(
-                "the snapshot exceeds 4 MiB, so newcomers replay the whole log: run `hive upgrade`"
-            )
         for voter in log.ledger.voters.members:
             if (chain := trust.node_chain(voter.node)) and trust.is_revoked(chain):
                 warnings.append(f"voter {voter.name!r} is revoked: replace it")
@@ -160,10 +172,6 @@ class Governance:
         if log.sync.last_refusal:
             warnings.append(f"last refused message {log.sync.last_refusal}")
         return warnings
-
-    def outdated(self, protocol: int) -> list[str]:
-        """The names of the log's nodes that are known to run an older protocol."""
-        return self._log.upgrades.outdated(protocol, clocks.read())
 
     def orderer_lease(self, prefix: str) -> Lease:
         """The replicas of a coordinated prefix; none before its first request."""
@@ -202,33 +210,17 @@ class Governance:
         holders = core.access.holders.of(holding) if holding else orgs
         return sorted({name for org, name in orgs.items() if org in holders})
 
-    def are_old_formats_a_risk(self) -> bool:
-        """Whether the old formats are in use, and the node is not alone or has a policy.
-
-        A lone node without a policy loses nothing by them, and its first policy replaces them.
-        """
-        return not self.is_upgraded and bool(self._core.policies.prefixes or self.has_other_nodes())
-
     def has_other_nodes(self) -> bool:
         """Whether the federation has another node or organisation, connected or not."""
-        nodes = self._driver.peer.version_survey.nodes(clocks.read())
+        nodes = self._driver.peer.known_nodes.nodes(clocks.read())
         own = self._core.own.inception
         return any(member.node != own for member in nodes) or bool(self.orgs_without(nodes))
-
-    def is_ready_to_upgrade(self) -> bool:
-        """Whether the new formats are off although every known node was last seen to read them."""
-        if self.is_upgraded:
-            return False
-        core, nodes = self._core, self._driver.peer.version_survey.nodes(clocks.read())
-        peers = (peer_id(each.node, each.org) for each in nodes if each.node != core.own.inception)
-        are_new = all(core.contacts.speaks(peer, NEW_FORMATS) for peer in peers)
-        return are_new and not self.orgs_without(nodes)
 
     def entry(self, index: int) -> Certified | None:
         return self._log.entry(index)
 
     def checkpoint(self) -> bytes:
-        """The checkpoint for an invite; empty until the log is upgraded and has one."""
+        """The checkpoint for an invite; empty until the log has one."""
         trusted = TrustedCheckpoint.of(self._log.ledger)
         return trusted.to_body() if trusted else b""
 

@@ -16,7 +16,7 @@ from hive.errors import NotPermitted, StateError
 from hive.node import clocks
 from hive.node.issuer.messages import RenewalReply, RotationLetter
 from hive.node.issuer.service import REVIVAL_HINT, IssuerService
-from hive.node.trust.seals import NOT_COLLECTED, heads_to_seal, require_room, seal_of
+from hive.node.trust.seals import NOT_COLLECTED, heads_to_seal, seal_of
 from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.crypto.keys import is_sound, verify
 from hive.trust.envelope import Signature, Signed, countersign, parse_body_untrusted, sign_record
@@ -187,7 +187,6 @@ def _end_of_former(
             raise NotPermitted("a rotation may revoke only the previous generation")
         own = seal_of(service.reader, heads_to_seal(service.reader, new.record), collected)
         extended = extend_seal(record, new.record, record.seal, own)
-        require_room(len(extended.seal), may_page=False)
     made = sign_record(extended, held).to_bytes()
     return RenewalReply((made,), b"", ""), made
 

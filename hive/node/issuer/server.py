@@ -135,11 +135,8 @@ class IssuerServer:
         """
         service, facades = self._issuer_service, self._facades
         subject = member_to_seal(service, letter)
-        if self._heads is None or subject is None:
+        if self._heads is None or facades is None or subject is None:
             return *await signing.run(countersigned, service, letter, is_remote=True), ()
-        if facades is None or not facades.governance.is_upgraded:
-            collected = await self._heads.collect(subject, ROTATED, COLLECT_S)
-            return *await signing.run(countersigned, service, letter, collected), ()
         asked = revocation_in(letter)
         seal = list(asked.seal)
         if isinstance(asked, PagedRevocation):

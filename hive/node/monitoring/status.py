@@ -65,7 +65,7 @@ def status(node: Node, held: Digest) -> View:
             "id": node.federation.hex(),
             "root": root.record.number if root else None,
             "revocations": node.trust.revocation_index,
-            "needs_upgrade": node.governance.are_old_formats_a_risk(),
+            "needs_upgrade": node.governance.is_switching,
         },
         "freshness": {
             "age_ms": node.network.freshness_age_ms(),

@@ -116,6 +116,7 @@ class Code(Enum):
     FIRST_CATCH_UP = Row("first_catch_up", DEGRADED, step=0, alert="HiveNotReady")
     FOREIGN_DATA = Row("foreign_data", DATA, step=5, is_scraped=False)
     FORGETS_MISSING = Row("forgets_missing", DATA, step=11)
+    FORMATS_PENDING = Row("formats_pending", DEGRADED, step=0)
     GOVERNANCE_FORKED = Row("governance_forked", DATA, step=5)
     GRAPH_INDEX_FAILING = Row("graph_index_failing", SERVICE)
     HELD_OUTSIDE_RESIDENCY = Row("held_outside_residency", DATA, step=5, is_scraped=False)

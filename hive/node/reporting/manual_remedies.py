@@ -25,6 +25,7 @@ MANUAL_REMEDIES: Final[Mapping[str, tuple[Code, ...]]] = {
     ),
     "Start another node, or repair the network": (
         Code.CLAIMS_STALLED,
+        Code.FORMATS_PENDING,
         Code.HELD_OUTSIDE_RESIDENCY,
         Code.LEASES_STALLED,
         Code.NAME_UNRESOLVED,

@@ -8,7 +8,6 @@ from typing import Final, TypeVar
 
 import trio
 
-from hive.errors import StateError
 from hive.memory.deltas.log import Head
 from hive.memory.namespaces import COMMONS
 from hive.protocol.core import Core
@@ -42,19 +41,12 @@ from hive.wire.ids import ZERO_DIGEST, Digest, Inception
 T = TypeVar("T")
 
 NOT_COLLECTED: Final = CollectedHeads()
-SPARE_COUNT: Final = 64
-"""Seal entries that are never used for log lengths reported by peers. Those reports cannot be
-verified, and must not prevent a revocation by filling the seal."""
 
 
 def seal_of(
-    reader: StoreReader,
-    heads: Sequence[Head],
-    collected: CollectedHeads = NOT_COLLECTED,
-    *,
-    may_page: bool = False,
+    reader: StoreReader, heads: Sequence[Head], collected: CollectedHeads = NOT_COLLECTED
 ) -> list[SealEntry]:
-    """The longest known head of each log. Raises `StateError` if they need pages and may not.
+    """The longest known head of each log.
 
     Every node receives the seal, so it must not reveal the id of a delta that is restricted to some
     regions (P7) or organisations (P15). The entry for such a log has the position after its last
@@ -63,25 +55,11 @@ def seal_of(
     lengths = {head.chain: head.sequence for head in heads}
     ahead = {h.chain: h for h in collected.heads if h.sequence >= lengths.get(h.chain, 0)}
     heads = [*(head for head in heads if head.chain not in ahead), *ahead.values()]
-    require_room(len(heads), may_page=may_page)
     bound = stored_regions(reader)
     public = _public(reader, {head.namespace for head in heads if head.namespace not in bound})
     entries = [_entry(head, is_free=head.namespace in public) for head in heads]
-    count_max = (
-        len(entries) + WITHHELD_COUNT_MAX if may_page else SEAL_ENTRY_COUNT_MAX - SPARE_COUNT
-    )
+    count_max = len(entries) + WITHHELD_COUNT_MAX
     return _with_lengths(entries, collected.lengths, count_max) if collected.lengths else entries
-
-
-def require_room(count: int, *, may_page: bool) -> None:
-    """Raises `StateError` if so many entries need a paged seal, and that format is off."""
-    if count > SEAL_ENTRY_COUNT_MAX and not may_page:
-        raise StateError(
-            f"{count} logs would remain valid, but a seal can list at most "
-            f"{SEAL_ENTRY_COUNT_MAX} until the federation is upgraded",
-            hint="run `hive upgrade`, which allows seals of any size; or invalidate all of the "
-            "logs: `hive org revoke NAME --keep-nothing`",
-        )
 
 
 def fitted(core: Core, draft: RevocationRecord) -> tuple[RevocationRecord, tuple[HeadPage, ...]]:
@@ -90,10 +68,8 @@ def fitted(core: Core, draft: RevocationRecord) -> tuple[RevocationRecord, tuple
     It is paged too if the organisation has used half of its room for such seals, so that signers
     who have not seen each other's revocations do not exceed it. A worker thread may call this.
     """
-    may_page, count = core.formats.is_upgraded, len(draft.seal)
-    require_room(count, may_page=may_page)
-    is_small = count <= min(SEAL_ENTRY_COUNT_MAX, core.trust.inline_seal_room(draft))
-    return (draft, ()) if is_small or not may_page or not sealed_count(draft) else paged(draft)
+    is_small = len(draft.seal) <= min(SEAL_ENTRY_COUNT_MAX, core.trust.inline_seal_room(draft))
+    return (draft, ()) if is_small or not sealed_count(draft) else paged(draft)
 
 
 async def seal_in_slices(
@@ -117,7 +93,7 @@ async def seal_in_slices(
             for head in with_handed_over(core.reader, heads)
             if head.chain in stored or is_affected(head)
         ]
-    make = partial(seal_of, core.reader, heads, collected, may_page=core.formats.is_upgraded)
+    make = partial(seal_of, core.reader, heads, collected)
     return await sized(len(heads) + len(collected.heads), make)
 
 

@@ -1,5 +1,4 @@
-"""Charters: decisions of the root's key holders to enable the log, change its voters or reset it,
-or to upgrade a federation without a log.
+"""Charters: decisions of the root's key holders to enable the log, change its voters or reset it.
 
 A charter is not a trust record. Nodes that predate governance never receive one, and signing one
 does not rotate the root keys.
@@ -36,7 +35,7 @@ ENABLE: Final = "enable"
 VOTERS: Final = "voters"
 RESET: Final = "reset"
 UPGRADE_ACTION: Final = f"upgrade-to-{NEW_FORMATS}"
-"""Switches on the new formats where there is no log. Its charter names no voters or position."""
+"""The action of the charter that `hive upgrade -o` writes. It decides nothing."""
 
 
 @record("governance-charter", 1, bytes_max=CHARTER_BYTES_MAX)
@@ -126,7 +125,7 @@ def verify_charter(signed: SignedCharter, trust: TrustState) -> None:
     """Raises `StateError` or `ConfigError` unless the root's threshold signed a usable charter."""
     charter = signed.charter
     if charter.action == UPGRADE_ACTION:
-        raise StateError("the charter is an upgrade", hint="pass it to `hive upgrade`")
+        raise StateError("the charter is an upgrade", hint="discard it: none is needed")
     root = _root_of(charter, trust)
     is_first = (charter.generation, charter.index, charter.head) == (1, 0, trust.federation)
     if charter.action not in (ENABLE, VOTERS, RESET) or is_first != (charter.action == ENABLE):
@@ -135,13 +134,6 @@ def verify_charter(signed: SignedCharter, trust: TrustState) -> None:
     if not all(trust.is_sound(each.key) for each in charter.voters):
         raise StateError("a voter's key is not a valid public key", hint="make a new charter")
     _require_threshold(signed, root)
-
-
-def verify_upgrade(signed: SignedCharter, trust: TrustState) -> None:
-    """Raises `StateError` unless the root's threshold signed a charter that upgrades."""
-    if signed.charter.action != UPGRADE_ACTION:
-        raise StateError("the charter is not an upgrade", hint="use `hive governance apply`")
-    _require_threshold(signed, _root_of(signed.charter, trust))
 
 
 def _root_of(charter: Charter, trust: TrustState) -> RootRecord:

@@ -20,8 +20,7 @@ from hive.protocol.certified_log.quorum import Configuration
 from hive.protocol.certified_log.storage import PREFIX, Storage
 from hive.protocol.fields import Id, Name, Number
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.ports import PutMeta
-from hive.protocol.state.formats import POSITION_META, Formats
+from hive.protocol.state.formats import Formats
 from hive.trust.verification.state import TrustState
 from hive.wire.codec import Array, Flag, Integer, Octets
 from hive.wire.schema import Many, Part, Record, part, record
@@ -87,11 +86,6 @@ class _UpgradedPosition(Record):
     position: Position
 
 
-def first_position(protocol: int) -> PutMeta:
-    """The write that marks a new store, which has no log yet, as needing `protocol`."""
-    return PutMeta(POSITION_META, _UpgradedPosition(protocol, Position()).to_body())
-
-
 class Ledger:
     """Verifies, stores and applies certified entries."""
 
@@ -114,6 +108,8 @@ class Ledger:
         """The latest outcome of each recent idempotent command."""
         self.protocol = EXTENSIONS
         """The oldest wire protocol that understands every entry; see `upgrades`."""
+        self._stored_protocol = EXTENSIONS
+        """The protocol in the stored position. It can be ahead of the log, and never falls."""
         self.version = 0
         """Increases with every change."""
         self.is_recovering = False
@@ -207,15 +203,12 @@ class Ledger:
             problem = f"the governance log needs protocol {stored.protocol}"
             raise StoreError(problem, hint="upgrade hive")
         self._formats.raise_to(stored.protocol)
+        self._stored_protocol = stored.protocol
         return stored.position
-
-    def save_protocol(self) -> None:
-        """Stores an upgrade that no entry holds, so that older releases refuse this store."""
-        self._move(self.position)
 
     def _move(self, position: Position) -> None:
         self.position = position
-        protocol = max(self.protocol, self._formats.protocol)
+        protocol = self._stored_protocol = max(self.protocol, self._stored_protocol)
         upgraded = _UpgradedPosition(protocol, position)
         self._storage.put("position", upgraded if protocol > EXTENSIONS else position)
         self.version += 1

@@ -56,7 +56,7 @@ class StoredLog:
         self.roster = NodeRoster(core, listed)
         self.members = Members(core, config, ledger, self, listed)
         self.reconfiguration = Reconfiguration(core, config, ledger, self)
-        self.upgrades = Upgrades(core, ledger, self.members, self.reconfiguration, self)
+        self.upgrades = Upgrades(core, ledger, self)
         for application in (self.members, self.reconfiguration, self.upgrades, Probe()):
             self.register(application)
 

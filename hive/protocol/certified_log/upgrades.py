@@ -1,30 +1,17 @@
 """The oldest wire protocol that may take part in the log.
 
-A node of protocol 5 skips a command or a policy that it cannot parse, and keeps taking leases as if
-it had applied it. So an `upgrade` command is committed before any entry that needs a newer
-protocol. From then on, older nodes receive no governance frames. They see a network partition,
-which policies already tolerate.
+A log's entries are signed, so they cannot be migrated. Every log therefore starts under the rules
+of protocol 5, and an `upgrade` command raises its protocol for the entries that follow. Reaching
+`NEW_FORMATS` is *the switch*: from there on the log takes anchor roots and policy watermarks, and
+nodes prune it.
 
-An upgrade to `NEW_FORMATS` concerns the whole federation: it also switches on new trust records,
-and older nodes are then refused at the handshake. Without a log, the root's holders decide it with
-a charter. A log that is enabled or reset later repeats the decision as a command.
+Every node proposes the command while the log is below `Formats.protocol`. That needs no root key,
+because the handshake already refuses older nodes. The command is one entry, so a crash leaves the
+log on one side of it, and the next start proposes it again if necessary.
 
-When a proposal raises the log to protocol 6, this happens to a node of protocol 5 (commit
-`dfe5b32`):
-
-- A voter, or any node that the leader knows to be old: the proposal is refused and names it.
-  Upgrade or revoke it. A voter that the leader has not heard from blocks it too.
-- One that was stopped, or joins later: it gets neither the log nor data under a policy, like a node
-  that is partitioned. `hive governance status` on its peers names it. It catches up once upgraded.
-- One rolled back after the upgrade: it refuses to open its store, and calls `governance/position`
-  damaged. The store is intact: install the newer release again.
-
-After the switch to protocol 7, an older node that joins with an invite is told to upgrade hive. One
-that connects reports `versions_apart` with both ranges, in its log and in `hive doctor`. One that
-opens the store of a node that knew of the switch reports "the governance log needs protocol 7",
-also where there is no log.
-
-After the switch, as-of answers become final again once every known node has anchored its history.
+The proposal fails while there is no quorum. A leader of the previous release also refuses it while
+it knows an older node, or has not heard from a voter. Until the switch this node anchors nothing.
+After it, as-of answers become final again once every known node has anchored its history.
 """
 
 from __future__ import annotations
@@ -38,107 +25,69 @@ from hive.protocol.certified_log.application import (
     Proposer,
     Validation,
 )
-from hive.protocol.certified_log.charter import SignedCharter, verify_upgrade
 from hive.protocol.certified_log.entries import Command
-from hive.protocol.certified_log.ledger import Ledger, first_position
-from hive.protocol.certified_log.members import Members
-from hive.protocol.certified_log.reconfiguration import Reconfiguration
-from hive.protocol.certified_log.storage import PREFIX, Storage
+from hive.protocol.certified_log.ledger import Ledger
 from hive.protocol.core import Core
-from hive.protocol.ports import PutMeta
-from hive.trust.verification.state import TrustState
 from hive.wire.clock import SECOND_US, Now
-from hive.wire.ids import RecordId, peer_id
-from hive.wire.version import EXTENSIONS, NEW_FORMATS, OWN
+from hive.wire.version import EXTENSIONS
 
 UPGRADE: Final = "upgrade"
 """The payload is the protocol version, as one byte."""
-CHARTER_NAME: Final = "upgrade-charter"
 RETRY_US: Final = 5 * SECOND_US
+"""The time between two proposals. Other nodes give the leader as long to make the first."""
 
 
 class _Log(Proposer, Protocol):
-    storage: Storage
-
     @property
     def is_leader(self) -> bool: ...
 
-
-def founding_writes(untrusted: SignedCharter, trust: TrustState) -> list[PutMeta]:
-    """What `Upgrades.adopt` would store, for a new home whose node has never run."""
-    verify_upgrade(untrusted, trust)
-    return [PutMeta(PREFIX + CHARTER_NAME, untrusted.to_body()), first_position(NEW_FORMATS)]
+    @property
+    def is_catching_up(self) -> bool: ...
 
 
 class Upgrades(Application):
-    """Applies `upgrade` commands, which raise `Ledger.protocol`."""
+    """Proposes and applies `upgrade` commands, which raise `Ledger.protocol`."""
 
     name = UPGRADE
     kinds = (UPGRADE,)
 
-    def __init__(
-        self,
-        core: Core,
-        ledger: Ledger,
-        members: Members,
-        reconfiguration: Reconfiguration,
-        log: _Log | None = None,
-    ) -> None:
-        self._core, self._ledger, self._log = core, ledger, log
-        self._members, self._reconfiguration = members, reconfiguration
+    def __init__(self, core: Core, ledger: Ledger, log: _Log) -> None:
+        self._core = core
+        self._ledger = ledger
+        self._log = log
+        self._due_us: int | None = None
         self._is_proposing = False
+        self._outcome: Outcome | None = None
 
     @property
-    def charter(self) -> SignedCharter | None:
-        """The root holders' decision to upgrade, if this node has it."""
-        log = self._log if self._core.formats.is_upgraded else None
-        return log.storage.get(CHARTER_NAME, SignedCharter) if log else None
-
-    def adopt(self, untrusted: SignedCharter) -> None:
-        """Switches on the new formats. Raises `StateError` unless the root's holders signed it."""
-        if self._log and not self._core.formats.is_upgraded:
-            verify_upgrade(untrusted, self._core.trust)
-            self._core.formats.raise_to(NEW_FORMATS)
-            self._log.storage.put(CHARTER_NAME, untrusted)
-            self._ledger.save_protocol()
+    def refusal(self) -> str:
+        """Why the leader refused this node's last proposal; empty if it did not."""
+        outcome = self._outcome
+        return outcome.refusal if outcome and not outcome.is_unavailable else ""
 
     def poll(self, now: Now) -> None:
-        log, protocol = self._log, self._core.formats.protocol
-        if log is None or protocol <= self._ledger.protocol:
-            self.deadline = None
-        elif now.monotonic_us >= (self.deadline or 0):
-            self.deadline = now.monotonic_us + (RETRY_US if log.is_leader else SECOND_US)
-            if log.is_leader and not self._is_proposing:
-                self._is_proposing = True
-                log.propose(UPGRADE, bytes([protocol]), now, self._proposed)
+        protocol = self._core.formats.protocol
+        if protocol <= self._ledger.protocol:
+            self.deadline = self._due_us = self._outcome = None
+            return
+        self.deadline = now.monotonic_us + SECOND_US
+        if self._due_us is None or self._log.is_catching_up:
+            self._due_us = now.monotonic_us + RETRY_US
+        is_first = self._log.is_leader and self._outcome is None
+        if not self._is_proposing and (is_first or now.monotonic_us >= self._due_us):
+            self._is_proposing = True
+            self._due_us = now.monotonic_us + RETRY_US
+            self._log.propose(UPGRADE, bytes([protocol]), now, self._proposed)
 
     def _proposed(self, outcome: Outcome) -> None:
         self._is_proposing = False
-
-    def outdated(self, protocol: int, now: Now) -> list[str]:
-        """The valid nodes that are known to use the log with an older protocol."""
-        return sorted(
-            each.name
-            for each in self._members.nodes.values()
-            if (contact := self._core.contacts.get(peer_id(each.node, each.org)))
-            and EXTENSIONS <= contact.version < protocol
-            and self._core.member_chain(RecordId(each.record), now)
-        )
+        self._outcome = outcome
 
     def validate(self, command: Command, check: Validation) -> str:
-        if len(command.payload) != 1 or not EXTENSIONS < command.payload[0] <= OWN.newest:
-            return "the voters do not support this protocol"
-        core, protocol = self._core, command.payload[0]
-        if not check.is_leader or protocol <= max(self._ledger.protocol, core.formats.protocol):
-            return ""
-        # Every node keeps a stream to the leader. A voter whose version the leader does not know
-        # may be too old.
-        names = self.outdated(protocol, check.now) + [
-            each.name
-            for each in (*self._ledger.voters.members, *self._reconfiguration.target.voters)
-            if each.peer != core.own.peer and not core.contacts.speaks(each.peer, protocol)
-        ]
-        return f"these nodes are older or stopped: {', '.join(sorted(set(names)))}" if names else ""
+        # Every node that this one admits speaks such a protocol, so the command strands none.
+        payload = command.payload
+        is_supported = len(payload) == 1 and EXTENSIONS < payload[0] <= self._core.formats.protocol
+        return "" if is_supported else "the voters do not support this protocol"
 
     def apply(self, command: Command, at: Applied) -> str:
         self._set(max((self._ledger.protocol, *command.payload)))

@@ -9,7 +9,7 @@ from hive.errors import LocalError, MalformedFrame, ProtocolViolation
 from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.anchors.branches import BranchHeads, WantBranches
 from hive.protocol.certified_log.application import Done, Outcome
-from hive.protocol.certified_log.charter import UPGRADE_ACTION, VOTERS, SignedCharter
+from hive.protocol.certified_log.charter import VOTERS, SignedCharter
 from hive.protocol.certified_log.storage import SignRequest
 from hive.protocol.commands import Answer, Command
 from hive.protocol.component import Component, Cost
@@ -90,7 +90,7 @@ class Governance(Component):
     """Translates between the peer's events and effects and those of the log."""
 
     version = EXTENSIONS
-    frames = (*m.FRAMES, *NEW_FRAMES)
+    frames = (*m.FRAMES, *NEW_FRAMES, SignedCharter)
     commands = (Propose, ReadIndex, SubmitCharter, RestoreLog, TransferLeadership, RequestClose)
 
     def __init__(
@@ -178,6 +178,8 @@ class Governance(Component):
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         if self._is_excluded(sender):
             return []
+        if isinstance(message, SignedCharter):  # a peer's old decision to switch the formats
+            return []
         if isinstance(message, m.WantClose):
             self.anchoring.close_wanted(message.at_ms, now)
         elif isinstance(message, WantBranches | BranchHeads):
@@ -217,10 +219,7 @@ class Governance(Component):
             if signed.charter.action == VOTERS:
                 self.log.propose(VOTERS, untrusted, now, done)
                 return
-            if signed.charter.action == UPGRADE_ACTION:
-                self.log.upgrades.adopt(signed)
-            else:
-                self.log.start_generation(signed)
+            self.log.start_generation(signed)
         except (LocalError, MalformedFrame) as error:
             done(Outcome(refusal=str(error)))
         else:

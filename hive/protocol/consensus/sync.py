@@ -65,8 +65,6 @@ class Sync:
         self.has_heard = False
         """Whether any peer has reported its log position since this node started."""
         self._highest_claim = (0, 0)
-        self.has_oversized_snapshot = False
-        """Whether a peer had to replay the log, because chunks need the upgrade."""
         self.forked_at = 0
         """An index at which the voters certified another entry than this node holds, or 0."""
 
@@ -325,6 +323,5 @@ class Sync:
         try:
             message.to_body()
         except MalformedFrame:
-            self.has_oversized_snapshot = True
             return None
         return message

@@ -50,7 +50,7 @@ from hive.wire.version import NEW_FORMATS
 ENFORCES_POLICIES: Final = "policies"
 """The tag by which an enrolment request shows that its sender is newer than release 0.1."""
 READS_NEW_FORMATS: Final = f"protocol:{NEW_FORMATS}"
-"""The same for a sender that may join after `hive upgrade`."""
+"""The same for a sender that reads the current formats."""
 UPGRADE_REQUIRED: Final = "a policy applies to this organisation, and hive 0.1 cannot enforce it"
 _EPOCH_TAG: Final = re.compile(r"epoch:([0-9]+)@([0-9]+)")
 _ANY_EPOCH_TAG: Final = re.compile(f"(?:own-)?{_EPOCH_TAG.pattern}")
@@ -161,7 +161,7 @@ class Vouching:
 
     def check_joiner(self, tags: Sequence[str], at_ms: int) -> None:
         """Raises `NotPermitted` if the sender of an enrolment request runs too old a release."""
-        if self._core.formats.is_upgraded and READS_NEW_FORMATS not in tags:
+        if READS_NEW_FORMATS not in tags:
             raise NotPermitted(
                 f"this federation needs protocol {NEW_FORMATS}: upgrade hive on the joining node"
             )

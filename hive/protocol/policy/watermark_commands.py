@@ -5,8 +5,8 @@ carries a root over the heads of all logs that it holds under that policy. The a
 watermark. The policies from before the upgrade get one watermark in the same way;
 `policy-close-cut` closes it when every node has reported, or after `OPEN_MS_MAX`.
 
-A node that `hive upgrade --without` left out reports no heads. What only it has is held back if a
-policy refuses it.
+A node that stays away for that long reports no heads. What only it has is held back if a policy
+refuses it.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from hive.protocol.connections.handshake import Handshakes
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.messages import ID_COUNT_MAX, WantRecords
-from hive.protocol.recovery.version_survey import WantKnownNodes
+from hive.protocol.recovery.known_nodes import WantKnownNodes
 from hive.protocol.roster.members import Member
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId, RecordId
@@ -41,7 +41,7 @@ _DELAYS: Final = Delays(REVIEW_US, 60 * SECOND_US)
 
 
 class HiddenNodes(Component):
-    """Sends the requests. `VersionSurvey` owns their frames, and passes the answers to `listed`."""
+    """Sends the requests. `KnownNodesExchange` owns the frames, and passes answers to `listed`."""
 
     version = NEW_FORMATS
     has_upkeep = True

@@ -15,8 +15,9 @@ cannot be verified, so two nodes must report it unless the subject's key is know
 root holder drafts an expulsion, nodes of other organisations report such lengths too. Otherwise
 what the subject shared only with them would be cut off.
 
-After `hive upgrade`, each request covers a range of chain digests, and the holder reads only a
-slice of its logs for it. So neither a frame nor a pause grows with the number of logs.
+Each request covers a range of chain digests, and the holder reads only a slice of its logs for it.
+So neither a frame nor a pause grows with the number of logs. A request without a range is answered,
+but never sent.
 
 While holders keep answering, a collection may take up to 5 ms per log longer than its deadline. An
 issuer that countersigns another node's rotation collects heads for about 30 s at most.
@@ -72,7 +73,6 @@ from hive.wire.ids import (
     peer_id,
 )
 from hive.wire.schema import Record, record
-from hive.wire.version import RECOVERY
 
 HOLDER_COUNT_MAX: Final = 256
 """Nodes asked for one seal; the asker's own organisation comes first."""
@@ -258,7 +258,7 @@ class _Holder:
     has_invalid: bool = False
     is_partial: bool = False
     low: bytes = b""
-    """With ranges, the holder has answered for the chains below this."""
+    """The holder has answered for the chains below this."""
     high: bytes = ABOVE_ALL
     replied_at_us: int = 0
     told: dict[Digest, Head] = field(default_factory=dict)
@@ -273,14 +273,14 @@ class _Holder:
 class _Collection:
     command: CollectHeads
     ends_at_us: int
-    own: dict[Digest, Head]
     holders: dict[PeerId, _Holder]
+    own: dict[Digest, Head] = field(default_factory=dict)
     longest: dict[Digest, Head] = field(default_factory=dict)
     hidden: dict[Digest, None] = field(default_factory=dict)
     """Logs whose ids a seal must not show."""
-    order: list[Digest] | None = None
-    """The keys of `longest`, sorted; None unless requests are for ranges."""
-    unread: bytes = ABOVE_ALL
+    order: list[Digest] = field(default_factory=list)
+    """The keys of `longest`, sorted."""
+    unread: bytes = b""
     """This node has read its own logs below this chain. It asks nobody until it has read all."""
     read_count: int = 0
 
@@ -288,7 +288,7 @@ class _Collection:
         """Whether the holder's time is up. One that keeps answering gets more for each log."""
         timeout_us = self.command.timeout_us
         is_silent = now_us - holder.replied_at_us > max(timeout_us, 2 * DELAYS.longest_us)
-        if self.order is None or is_silent:
+        if is_silent:
             return now_us >= self.ends_at_us
         extra_us = 2 * timeout_us + LOG_WAIT_US * (len(self.longest) + self.read_count // 8)
         is_extended = bool(holder.low) and holder.has_replied
@@ -303,7 +303,6 @@ class HeadCollection(Component):
 
     frames = (WantSealHeads, SealHeads, WantSealRange, SealRange)
     commands = (CollectHeads,)
-    version = RECOVERY
 
     def __init__(self, core: Core, members: ListedNodes, pins: Pins) -> None:
         super().__init__(core)
@@ -326,14 +325,12 @@ class HeadCollection(Component):
             return self.send(sender, self._page(message, heads, sender)[0])
         if isinstance(message, WantSealRange):
             return self.send(sender, self._range(message, sender))
-        following = None
-        if isinstance(message, SealRange):
-            following, message = message.following, message.page
-        assert isinstance(message, SealHeads)
+        if not isinstance(message, SealRange):
+            return []
         for collection in self._collections.values():
             holder = collection.holders.get(sender)
-            if holder and not holder.state and holder.nonce == message.nonce:
-                effects = self._take(collection, sender, message, following, now)
+            if holder and not holder.state and holder.nonce == message.page.nonce:
+                effects = self._take(collection, sender, message.page, message.following, now)
                 if collection.command.is_agent:
                     self._linger(sender, now)
                 return [*effects, *self.ticked(now)]
@@ -426,13 +423,7 @@ class HeadCollection(Component):
                 member, "expired" if is_expired else state
             )
         ends_at_us = now.monotonic_us + command.timeout_us
-        collection = self._collections[request] = _Collection(command, ends_at_us, {}, holders)
-        if self.core.formats.is_upgraded:
-            collection.order, collection.unread = [], b""
-        else:
-            heads = subject_heads(self.core, command.subject, is_agent=command.is_agent)
-            collection.own = {head.chain: head for head in heads[: SEAL_ENTRY_COUNT_MAX + 1]}
-            collection.longest = dict(collection.own)
+        self._collections[request] = _Collection(command, ends_at_us, holders)
         return self.ticked(now)
 
     def _read_slice(self, collection: _Collection, now: Now) -> None:
@@ -441,7 +432,6 @@ class HeadCollection(Component):
         heads, collection.unread = subject_slice(
             self.core, command.subject, collection.unread, is_agent=command.is_agent
         )
-        assert collection.order is not None
         for head in heads:
             collection.own[head.chain] = collection.longest[head.chain] = head
             collection.order.append(head.chain)
@@ -507,8 +497,9 @@ class HeadCollection(Component):
                 self._read_slice(collection, now)
                 if collection.unread != ABOVE_ALL:
                     continue
-            for peer, holder in collection.waiting():
-                self._end_if_old_or_late(collection, peer, holder, now)
+            for _, holder in collection.waiting():
+                if collection.is_late(holder, now.monotonic_us):
+                    holder.state = "incomplete" if holder.has_replied else "no_answer"
             if not any(collection.waiting()):
                 del self._collections[request]
                 effects.append(Reply(request, self._result(collection)))
@@ -519,19 +510,10 @@ class HeadCollection(Component):
                 effects += self._request(collections[request], peer)
         return effects
 
-    def _end_if_old_or_late(
-        self, collection: _Collection, peer: PeerId, holder: _Holder, now: Now
-    ) -> None:
-        contact = self.core.contacts.get(peer)
-        if contact is not None and 0 < contact.version < self.version:
-            holder.state = "old_protocol"
-        elif collection.is_late(holder, now.monotonic_us):
-            holder.state = "incomplete" if holder.has_replied else "no_answer"
-
     def _request(self, collection: _Collection, peer: PeerId) -> Effects:
         """A retry reuses the nonce, so a slow reply counts."""
         holder = collection.holders[peer]
-        if peer not in self.core.connected or not self.core.contacts.speaks(peer, self.version):
+        if peer not in self.core.connected:
             return []
         if not holder.nonce:
             chains, holder.high = _next_range(collection, holder)
@@ -545,8 +527,6 @@ class HeadCollection(Component):
         ]
         command = collection.command
         request = WantSealHeads(holder.nonce, command.subject, command.is_agent, known)
-        if collection.order is None:
-            return self.send(peer, request)
         return self.send(peer, WantSealRange(request, holder.low, holder.high))
 
     def _may_know(self, holder: _Holder, head: Head) -> bool:
@@ -559,7 +539,7 @@ class HeadCollection(Component):
         collection: _Collection,
         peer: PeerId,
         page: SealHeads,
-        following: bytes | None,
+        following: bytes,
         now: Now,
     ) -> Effects:
         holder = collection.holders[peer]
@@ -573,21 +553,16 @@ class HeadCollection(Component):
         except MalformedFrame:
             holder.state = "invalid"
             return []
-        if holder.member.org == self.core.own.org or self._is_other_org(collection.command.subject):
-            if following is None:
-                holder.withheld = dict(page.withheld)
-            elif len(holder.withheld) < WITHHELD_COUNT_MAX:
-                holder.withheld.update(page.withheld)
+        is_own_org = holder.member.org == self.core.own.org
+        may_withhold = is_own_org or self._is_other_org(collection.command.subject)
+        if may_withhold and len(holder.withheld) < WITHHELD_COUNT_MAX:
+            holder.withheld.update(page.withheld)
         holder.nonce = 0
         self._requests.reset(peer)
         if len(holder.rejected) >= SEAL_ENTRY_COUNT_MAX - PAGE_LOG_COUNT:
             holder.state = "invalid"
-        elif following is not None and collection.order is not None:
+        else:
             _move_on(holder, page, min(following, holder.high), must_repeat=any(repeats))
-        elif len(collection.longest) > SEAL_ENTRY_COUNT_MAX or (page.has_more and not tails):
-            holder.state = "incomplete"
-        elif not page.has_more and not any(repeats):
-            holder.state = "invalid" if holder.has_invalid else "answered"
         return []
 
     def _take_tail(
@@ -625,7 +600,7 @@ class HeadCollection(Component):
             collection.hidden[chain] = None  # without an id, the seal leaves both branches valid
         if best is None or best.sequence < head.sequence:
             collection.longest[chain] = head
-        if best is None and collection.order is not None:
+        if best is None:
             insort(collection.order, chain)
         return False
 
@@ -685,8 +660,6 @@ class HeadCollection(Component):
 
 def _next_range(collection: _Collection, holder: _Holder) -> tuple[Iterable[Digest], bytes]:
     """The known logs to list in the holder's next request, and the chain at which it ends."""
-    if collection.order is None:
-        return collection.longest, ABOVE_ALL
     first = bisect_left(collection.order, holder.low)
     chains = collection.order[first : first + SLICE_LOG_COUNT + 1]
     high = chains.pop() if len(chains) > SLICE_LOG_COUNT else ABOVE_ALL

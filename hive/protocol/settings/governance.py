@@ -34,7 +34,7 @@ class GovernanceConfig:
     """How far the frontier stays behind the clock, so that writers anchor in time. `schedule`
     adds to it in a large federation."""
     is_archive: bool = False
-    """Keeps the whole log, as voters do. Other nodes prune it once it is upgraded."""
+    """Keeps the whole log, as voters do. Other nodes prune it."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:

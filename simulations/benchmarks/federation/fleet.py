@@ -2,8 +2,7 @@
 
 Each organisation has an issuer node and, in another region, a node with `issue_agent`. The agents
 are spread evenly over the nodes. `active_count` of them make calls, and 0 means all. Each node's
-share of those is drawn at random. Everything goes through the public API, with default settings and
-after `hive upgrade`:
+share of those is drawn at random. Everything goes through the public API, with default settings:
 
 1. The operator issues the agents in batches, each with a token and a namespace of its own. It
    also issues and revokes one more for every thousand, so that the writes follow revocations.
@@ -395,7 +394,6 @@ def _start(federation: Federation) -> None:
     _launch(second)
     federation.wait(_is_ready, federation.members, "to connect", PATIENCE_S, 0.5)
     enable_governance(federation, PATIENCE_S)
-    federation.members[0].call("upgrade")
 
 
 def _launch(members: Sequence[Member]) -> None:

@@ -185,9 +185,7 @@ def _measure_writes(writes_count: int, rounds_count: int) -> FloodReport:
     """Measures writes without and with a flood in turn, for several rounds."""
     cores = _halves()
     with _folder() as folder, _folder(MEMORY) as memory, ExitStack() as stack:
-        homes = found_homes(
-            folder, ("acme", "bell"), elsewhere={"bell": memory / "bell"}, upgraded=True
-        )
+        homes = found_homes(folder, ("acme", "bell"), elsewhere={"bell": memory / "bell"})
         for home, half in zip(homes, cores, strict=True):
             with _kept_to(half):
                 stack.enter_context(running(home.path))

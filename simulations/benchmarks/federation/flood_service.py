@@ -92,7 +92,7 @@ class Pair:
         folder: Path,
         on_partner_cores: AbstractContextManager[None],
     ) -> None:
-        home, partner = found_homes(folder, ("acme", "bell"), upgraded=True)
+        home, partner = found_homes(folder, ("acme", "bell"))
         started = json.loads(
             run(program, home.path, "up", "--detach", "--http", "127.0.0.1:0", "--json")
         )

@@ -97,7 +97,7 @@ class Voters:
         self.folder = folder
         self._lives = {org: stack.enter_context(ExitStack()) for org in ORGS}
         self._pids: dict[str, int] = {}
-        found_homes(folder, ORGS, upgraded=True)
+        found_homes(folder, ORGS)
         for org in ORGS:
             self._start(org)
         self.call(ORGS[0], "governance_apply", charter=_eventually(self._charter))

@@ -14,7 +14,6 @@ from hive.errors import StateError
 from hive.protocol.certified_log.application import Probe
 from hive.protocol.certified_log.charter import ENABLE
 from hive.protocol.certified_log.entries import Certified
-from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import AdmitRecords, Answer, Authored, Command
 from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
 from hive.protocol.consensus.service import Propose
@@ -22,7 +21,6 @@ from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import Inception, PeerId
 from hive.wire.schema import label_of_untrusted
-from hive.wire.version import NEW_FORMATS
 
 from ...peers.faults.catalogue import start_again
 from ...peers.governance.cluster import Cluster
@@ -76,7 +74,7 @@ class LedgerReport:
 
     def text(self) -> str:
         """One line for each measurement."""
-        joins = (self.unpruned, ", not upgraded"), (self.short, ""), (self.long, "")
+        joins = (self.unpruned, ", as an archive"), (self.short, ""), (self.long, "")
         lines = [
             f"join at {each.entry_count:,} entries{note}: {each.received_bytes:,} bytes, "
             f"{each.signature_count:,} signature checks"
@@ -90,10 +88,10 @@ class LedgerReport:
 class _Federation:
     """A voter, and a second node that is not started yet."""
 
-    def __init__(self, checkpoint_entries: int, *, is_upgraded: bool = True) -> None:
+    def __init__(self, checkpoint_entries: int, *, is_archive: bool = False) -> None:
         data = {"world": {"nodes": 2, "orgs": ["acme"], "network": "lan"}}
         self.world = world = Trial(case_of(of_plain(data, "ledger", SCENARIOS), 1)).world
-        timers = GovernanceConfig(checkpoint_entries=checkpoint_entries)
+        timers = GovernanceConfig(checkpoint_entries=checkpoint_entries, is_archive=is_archive)
         vars(world)["_config"] = replace(vars(world)["_config"], governance=timers)
         self.cluster = Cluster(world)
         self.voter, self.newcomer = world.nodes
@@ -102,8 +100,6 @@ class _Federation:
         self._received_bytes = self._signature_count = 0
         self.cluster.submit(self.voter, ENABLE, [self.voter])
         self.until(lambda: self.log.members.nodes)
-        if is_upgraded:
-            self.ask(Propose(UPGRADE, bytes([NEW_FORMATS])))
         self.run(30 * SECOND_US)
 
     def run(self, duration_us: int) -> None:
@@ -177,7 +173,7 @@ def measure(
 ) -> LedgerReport:
     """Joins logs of at least `short_count` and `long_count` entries, then lets agents write."""
     return LedgerReport(
-        _Federation(checkpoint_entries, is_upgraded=False).join(short_count),
+        _Federation(checkpoint_entries, is_archive=True).join(short_count),
         _Federation(checkpoint_entries).join(short_count),
         _Federation(checkpoint_entries).join(long_count),
         agent_count,

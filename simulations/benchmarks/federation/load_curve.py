@@ -73,7 +73,7 @@ def measure_curve(
 
 @contextmanager
 def _running(program: Sequence[str], org_count: int) -> Iterator[Federation]:
-    """Two nodes for each organisation, with governance and the current formats."""
+    """Two nodes for each organisation, with governance."""
     with TemporaryDirectory(prefix="hive-bench-") as folder:
         orgs = tuple(f"org{number}" for number in range(org_count))
         federation = Federation(Path(folder), orgs=orgs)
@@ -83,7 +83,6 @@ def _running(program: Sequence[str], org_count: int) -> Iterator[Federation]:
             _start(federation.enrol_second_nodes(), program)
             federation.wait(is_connected, federation.members, "to connect", PATIENCE_S, POLL_S)
             enable_governance(federation, PATIENCE_S)
-            federation.members[0].call("upgrade")
             yield federation
         finally:
             federation.stop()

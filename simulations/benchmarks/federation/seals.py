@@ -33,7 +33,7 @@ from hive.wire.ids import DeltaId, Inception, PeerId, RecordId
 
 from ..fixtures.federation import BenchFederation, DeltaWriter, found, key
 from ..fixtures.homes import found_homes, running
-from ..fixtures.program import THIS_VERSION, cpu_s, run
+from ..fixtures.program import cpu_s
 from ..fixtures.stored_peer import StoredPeer, frames, now
 
 PAUSE_GOAL_MS: Final = 250
@@ -106,7 +106,6 @@ def _rotate(folder: Path, log_count: int) -> Rotation:
     acme, bell = (home.path for home in found_homes(folder, ("acme", "bell")))
     with running(acme) as pid, running(bell) as other, connect(acme) as one, connect(bell) as two:
         _await_memory(two, one.remember("ready", namespace="commons/ready")["id"])
-        run(THIS_VERSION, acme, "upgrade", "--yes", "--dir", str(folder / "acme-founder"))
         ids = [one.remember("kept", namespace=f"commons/{n}")["id"] for n in range(log_count)]
         _await_memory(two, ids[-1])
         began = _clock_s(), cpu_s(pid), cpu_s(other)

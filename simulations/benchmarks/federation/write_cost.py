@@ -107,7 +107,6 @@ def start_pair(federation: Federation, program: Sequence[str]) -> None:
         member.await_ready(load.PATIENCE_S)
     federation.wait(is_connected, federation.members, "to connect", load.PATIENCE_S, 0.5)
     enable_governance(federation, load.PATIENCE_S)
-    federation.members[0].call("upgrade")
 
 
 def _commit_count(member: Member) -> int:

@@ -147,7 +147,7 @@ def _measure_private(memories_count: int, queries_count: int) -> LatencyReport:
     plain, after_write, baseline = list[float](), list[float](), list[float]()
     with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
         home = Path(folder) / "home"
-        initialise(home, listen="127.0.0.1:0", upgraded=True)
+        initialise(home, listen="127.0.0.1:0")
         with (
             running(home) as pid,
             connect(home) as hive,

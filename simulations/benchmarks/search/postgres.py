@@ -243,7 +243,7 @@ class _Bench:
             raise ConfigError(f"{folder} has {kept} memories", hint=f"--set memories_count={kept}")
         self._save()
         if not self._home.exists:
-            initialise(self._home.path, listen="127.0.0.1:0", upgraded=True)
+            initialise(self._home.path, listen="127.0.0.1:0")
 
     def calls(self, count: int) -> dict[str, list[Call]]:
         """Each kind of query. The questions are first sentences, which no memory contains."""

@@ -151,7 +151,7 @@ def pooled(conversations: Sequence[Collection]) -> Collection:
 def _start(stack: ExitStack) -> dict[str, _System]:
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
     home = folder / "home"
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     pid = stack.enter_context(running(home))
     systems: dict[str, _System] = {"hive": _Hive(stack.enter_context(connect(home)), pid)}
     for number, setup in enumerate((LANCEDB, LANCEDB_HNSW, CHROMADB)):

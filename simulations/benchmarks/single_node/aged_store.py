@@ -134,7 +134,7 @@ def _started(home: Path) -> Iterator[_Node]:
 
 def _fill(home: Path, live_count: int, *, is_aged: bool) -> list[str]:
     """Returns the ids of the live memories."""
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     live_texts, other_texts = _texts("live"), _texts("ended")
     ids: list[str] = []
     with connect(home) as client:

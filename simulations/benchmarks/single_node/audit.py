@@ -81,7 +81,7 @@ def measure(
     """Measures one client, and then `client_count` at once."""
     texts, queries = memories(memories_count, queries_count)
     with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder, ExitStack() as stack:
-        initialise(home := Path(folder) / "home", listen="127.0.0.1:0", upgraded=True)
+        initialise(home := Path(folder) / "home", listen="127.0.0.1:0")
         node = ServingNode(stack, THIS_VERSION, home)
         source = f'namespace = "{AUDITED}"\naudit_reads = true\n'
         node.client.call("policy_propose", source=source, approve=True)

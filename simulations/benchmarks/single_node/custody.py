@@ -59,7 +59,7 @@ def measure(write_count: int = 300, round_count: int = 30) -> CustodyReport:
         names, clients = ["file", "ed25519", "p256"], {}
         for name in names:
             custody = "" if name == "file" else f"{uri}&algorithm={name}"
-            initialise(folder / name, custody=custody, upgraded=True)
+            initialise(folder / name, custody=custody)
             clients[name] = stack.enter_context(connect(folder / name))
             clients[name].remember("warm-up")
         rates: dict[str, list[float]] = {name: [] for name in names}

@@ -65,7 +65,7 @@ def measure(memory_count: int = MEMORY_COUNT, rest_s: float = REST_S) -> NodeAtR
     """Fills a single node, restarts it, and measures it while it is idle."""
     with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
         home = Path(folder) / "home"
-        initialise(home, listen="127.0.0.1:0", upgraded=True)
+        initialise(home, listen="127.0.0.1:0")
         with connect(home) as hive:
             _fill(hive, memory_count)
         with running(home) as pid:

@@ -106,7 +106,7 @@ def measure(
 
 def _filled(stack: ExitStack, folder: Path, agent_count: int) -> list[Agent]:
     folder.mkdir()
-    (home,) = found_homes(folder, ("acme",), upgraded=True)
+    (home,) = found_homes(folder, ("acme",))
     member = Member("acme", "acme", "eu-west", home.path)
     load.serve_http(member)
     stack.callback(_stop, member)

@@ -102,7 +102,7 @@ def _cpu_ms(pids: list[int]) -> float:
 def _interfaces(
     stack: ExitStack, home: Path, texts: list[str]
 ) -> tuple[dict[str, Callable[[str], Any]], list[int]]:
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     node, _, output = stack.enter_context(_process(home, "up", "--http", "127.0.0.1:0"))
     if not output.readline():
         raise StateError("the benchmark's node did not start")

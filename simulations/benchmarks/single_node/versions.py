@@ -55,7 +55,7 @@ class VersionsReport:
 def measure(version_count: int = 1_000, round_count: int = 30) -> VersionsReport:
     """Each key has a namespace of its own, and each round starts a new short history."""
     with tempfile.TemporaryDirectory() as folder:
-        initialise(Path(folder) / "home", upgraded=True)
+        initialise(Path(folder) / "home")
         with connect(Path(folder) / "home") as hive:
             numbers, first = count(), dict[str, str]()
 

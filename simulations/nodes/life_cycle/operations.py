@@ -21,7 +21,7 @@ TOPICS_WITHOUT_MEMORIES: Final[Mapping[str, str]] = {
     "admin.tokens": "tokens",
     "admin.trust": "identities",
     "credentials.workloads": "sign-in rules",
-    "policy.upgrade": "formats; every run starts after the upgrade",
+    "policy.upgrade": "only reports the formats",
 }
 """Modules below `hive.api`. An entry does not cover an operation that needs a right to memories."""
 

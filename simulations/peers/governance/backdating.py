@@ -44,7 +44,7 @@ def backdated_forget(
 
 
 class Backdating:
-    """Carries out the attack, once the federation is upgraded.
+    """Carries out the attack, once the log has switched its formats.
 
     The last node writes a memory, and its organisation enacts an approval rule. When the rule is
     active, the node's keys sign a backdated forget.

@@ -6,7 +6,6 @@ from collections.abc import Iterable
 
 from hive.protocol.certified_log.charter import (
     ENABLE,
-    UPGRADE_ACTION,
     VOTERS,
     Charter,
     SignedCharter,
@@ -23,11 +22,6 @@ def enable(federation: Federation, voters: Iterable[Signed[NodeRecord]], faults:
     return charter(federation, ENABLE, None, voters, faults).to_body()
 
 
-def upgrade(federation: Federation) -> bytes:
-    """The argument of `SubmitCharter` that switches on the current formats without a log."""
-    return charter(federation, UPGRADE_ACTION, None, ()).to_body()
-
-
 def charter(
     federation: Federation,
     action: str,
@@ -41,7 +35,7 @@ def charter(
         Charter(
             action=action,
             root=federation.root.id,
-            generation=(last.generation if last else 0) + (action not in (VOTERS, UPGRADE_ACTION)),
+            generation=(last.generation if last else 0) + (action != VOTERS),
             index=last.index if last else 0,
             head=last.hash if last else federation.id,
             at_ms=last.at_ms if last else FOUNDED_MS,

@@ -49,12 +49,10 @@ class GovernanceSettings:
     """
     aggregates: int = 0
     """The number of aggregate queries. The log is then also reset, so set `operations` to 0."""
-    pruned_percent: int = 75
-    """The percentage of seeds that upgrade the log, which enables pruning and anchor roots."""
     reads: int = 0
     """Rounds of local and federation-wide reads of an audited namespace."""
     backdated_forgets: int = 0
-    """If 1, a node in the upgraded seeds backdates a forget to evade an approval policy."""
+    """If 1, a node backdates a forget to evade an approval policy."""
     commons_policy: bool = False
     """Whether a policy governs the commons, so that every writer there needs a lease."""
 
@@ -64,8 +62,6 @@ class GovernanceSettings:
                 raise ConfigError(f"{name} must not be negative")
         if self.backdated_forgets > 1:
             raise ConfigError("backdated_forgets must be 0 or 1")
-        if self.pruned_percent > 100:
-            raise ConfigError("pruned_percent must be at most 100")
         if self.voters and not max(3 * self.faults, self.liars) < self.voters <= VOTER_COUNT_MAX:
             raise ConfigError(
                 f"voters must exceed liars and 3 × faults, and be at most {VOTER_COUNT_MAX}"

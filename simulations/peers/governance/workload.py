@@ -13,7 +13,6 @@ from functools import partial
 from typing import Final, TypeAlias
 
 from hive.protocol.certified_log.charter import ENABLE, RESET, VOTERS
-from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import Answer
 from hive.protocol.config import PeerConfig
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex
@@ -22,7 +21,6 @@ from hive.protocol.peer import Peer
 from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.randomness import Stream
-from hive.wire.version import NEW_FORMATS
 
 from ..invariants.guarantees import Guarantees
 from ..world.federation import COMMONS
@@ -74,8 +72,7 @@ class GovernanceWorkload:
         self._healed_us: int | None = None
         self._probed_us = 0
         self._recovered: tuple[int, int] | None = None
-        self._is_pruned = Stream(world.seed, "pruning").below(100) < settings.pruned_percent
-        is_attacked = self._is_pruned and settings.backdated_forgets
+        is_attacked = settings.backdated_forgets
         self._backdating = Backdating(self.cluster, guarantees) if is_attacked else None
         world.on_start.append(self._started)
 
@@ -95,10 +92,8 @@ class GovernanceWorkload:
             return [(at_us, partial(act, *self._stream.sample(nodes, 1))) for at_us in times]
 
         enable_us = len(nodes) * SECOND_US // 10
-        upgrades = range(enable_us + SECOND_US, last_us, SECOND_US) if self._is_pruned else ()
         return [
             (enable_us, self._enable),
-            *((at_us, self._upgrade) for at_us in upgrades),
             *([(enable_us + 4 * SECOND_US, self._govern)] if settings.commons_policy else ()),
             *(self._race.actions(first_us, last_us) if self._race else ()),
             *(self._aggregates.actions(first_us, last_us) if self._aggregates else ()),
@@ -116,12 +111,6 @@ class GovernanceWorkload:
         voters = self._world.nodes[: self._settings.voters]
         for node in self.cluster.running:
             self.cluster.submit(node, ENABLE, voters, self._settings.faults)
-
-    def _upgrade(self) -> None:
-        for node in self.cluster.running:
-            log = self.cluster.log(node)
-            if log.is_leader and not log.ledger.is_upgraded:
-                self._world.ask(node, Propose(UPGRADE, bytes([NEW_FORMATS])))
 
     def _govern(self) -> None:
         source = f'namespace = "{COMMONS}"\ndescription = "writers need a lease"\n'
@@ -171,10 +160,7 @@ class GovernanceWorkload:
             note("voters changed", bool(entry.voters and entry.voters[0].configuration.outgoing))
             note("leader changed", entry.term > 1 and not entry.commands and not entry.voters)
         note("snapshot installed", 1 < ledger.position.first == ledger.position.checkpoint)
-        note(
-            "log pruned",
-            ledger.is_upgraded and 1 < ledger.position.first < ledger.position.checkpoint,
-        )
+        note("log pruned", 1 < ledger.position.first < ledger.position.checkpoint)
         is_same = self._hashes.setdefault(position, ledger.head) == ledger.head
         self._expect("G1", is_same, node, f"nodes applied different entries at {ledger.index}")
         if self._race:

@@ -25,7 +25,6 @@ SITUATIONS: Final = (
     "arrived late",
     "batches kept and not acknowledged",
     "bit flipped",
-    "current formats",
     "datagram changed",
     "datagram lost",
     "datagram repeated",

@@ -126,8 +126,6 @@ class World:
         """Called with each new peer before it recovers."""
         self.on_ask: list[Callable[[Node, int, Command], None]] = []
         """Called with each command and the number of its request."""
-        self.start_commands: list[Command] = []
-        """What each node is asked when it starts, after it has admitted its records."""
         self.surrounded: dict[int, None] = {}
         self.flipped: dict[DeltaId, None] = {}
         self.seed = seed
@@ -206,8 +204,6 @@ class World:
         agents = (agent.to_bytes() for agent in node.identity.agents)
         known = (*self.federation.records, node.records[0], *agents)
         self.ask(node, AdmitRecords(known))
-        for command in self.start_commands:
-            self.ask(node, command)
         self.put(0, node.number, node.number, LocalEvent(node.boot, Ticked()))
         if bootstrap:
             self.ask(node, Join(tuple((at.host, at.port) for at in bootstrap)))

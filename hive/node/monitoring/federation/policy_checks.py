@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+from hive.node.facades.governance import SWITCH_HINT
 from hive.node.node import Node
 from hive.node.reporting.findings import Code, Finding
 from hive.policy import dead_rules
@@ -24,6 +25,21 @@ def held_findings(node: Node) -> list[Finding]:
             "the current policy, and `hive cut-off drop --local ID` discards it. Both take "
             "--all.",
             detail=", ".join(f"{count} in {name}" for name, count in names.most_common(8)),
+        )
+    ]
+
+
+def switch_findings(node: Node) -> list[Finding]:
+    """A warning while the governance log has not switched to the current formats."""
+    if not node.governance.is_switching:
+        return []
+    return [
+        Code.FORMATS_PENDING.finding(
+            cause="The governance log has not switched to the current formats. Until it does, this "
+            "node's writes do not become final, and a modified node can backdate writes to avoid "
+            "a policy.",
+            remedy=f"{SWITCH_HINT[0].upper()}{SWITCH_HINT[1:]}.",
+            detail=node.governance.describe_switch(),
         )
     ]
 

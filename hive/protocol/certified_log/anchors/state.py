@@ -118,7 +118,7 @@ class LiveRoots(Application):
 
     def validate(self, command: Command, check: Validation) -> str:
         if not self.is_enabled:
-            return "anchor roots need `hive upgrade`"
+            return "the log must first be upgraded to take anchor roots"
         if command.kind == REPORT:
             owned = owned_prefixes(check.trust, command.record)
             added = Report.from_body_untrusted(command.payload).added

@@ -2,11 +2,12 @@
 
 The *frontier* is the time up to which as-of answers are final (see `finality`). A writer anchors
 its own logs in its turn. One other owner of the namespace anchors what stays unanchored, which
-covers writers that are gone or run an older release (see `schedule`). An idle log adds no entries:
-its frontier moves when a query asks for it.
+covers writers that are gone (see `schedule`). An idle log adds no entries: its frontier moves
+when a query asks for it.
 
-Until the log is upgraded, a command lists each anchor. After that it holds only their root (see
-`roots`), and the frontier waits until every node has reported its logs again.
+A command holds only the root of its anchors (see `roots`). The older commands, which list each
+anchor, are applied but never proposed: a node anchors nothing until the log has switched (see
+`upgrades`). The frontier then waits until every node has reported its logs again.
 
 When a node is revoked or leaves the roster, another owner anchors its logs. The leader drops its
 branches at least a minute later, so the snapshot grows with the live nodes only.
@@ -18,13 +19,9 @@ from functools import partial
 from typing import Final
 
 from hive.protocol.certified_log.anchors.index import (
-    ANCHOR,
-    CLOSE,
     AnchoredHead,
     AnchorIndex,
-    Anchors,
     AuthorLog,
-    Close,
     owned_prefixes,
 )
 from hive.protocol.certified_log.anchors.state import Frontier
@@ -89,14 +86,12 @@ class Anchoring(Frontier):
     @property
     def _first_reports(self) -> dict[bytes, None] | None:
         """The nodes that have anchored their existing history; None once the frontier has moved."""
-        if self.roots.is_enabled:
-            return None if self.roots.table.has_closed else self.roots.table.reported
-        return None if self.closed_ms else self._reported
+        return None if self.roots.table.has_closed else self.roots.table.reported
 
     def awaited(self, now: Now) -> list[Member]:
         """The nodes that must anchor their existing history before the frontier first moves."""
         now_ms, reported = now.wall_us // MILLISECOND_US, self._first_reports
-        if reported is None:
+        if reported is None or not self.roots.is_enabled:
             return []
         listed = map(self._log.roster.entry_of, self._log.members.nodes.values())
         active = (each.member for each in listed if each.state(now_ms) == "active")
@@ -135,10 +130,8 @@ class Anchoring(Frontier):
         if not is_due or self._is_proposing or self._log.is_catching_up:
             return
         self._fetch_records()
-        is_indexed = self.index.cursor.index == self._log.index
-        if self.roots.is_enabled:
-            is_indexed = not self.roots.reports.is_indexing(self.roots.table)
-        if is_indexed and not self._may_be_reverted():
+        is_ready = self.roots.is_enabled and not self.roots.reports.is_indexing(self.roots.table)
+        if is_ready and not self._may_be_reverted():
             self._anchor(now)
 
     def _may_be_reverted(self) -> bool:
@@ -155,7 +148,7 @@ class Anchoring(Frontier):
 
     def _anchored(self, began: Now, is_complete: bool, outcome: Outcome) -> None:
         self._is_proposing = False
-        if self.roots.is_enabled and not outcome.is_unavailable:
+        if not outcome.is_unavailable:
             self.roots.reports.discard()
         if outcome.ok and is_complete:
             self._close(began)
@@ -169,10 +162,8 @@ class Anchoring(Frontier):
         if self._should_close(now):
             at_ms = (now.wall_us - self._schedule.grace_us) // MILLISECOND_US
             self._is_proposing = True
-            kind, payload = CLOSE, Close(at_ms).to_body()
-            if self.roots.is_enabled:
-                kind, payload = CLOSE_ROOTS, CloseRoots(at_ms, self.roots.retirable(now)).to_body()
-            self._log.propose(kind, payload, now, self._closed)
+            payload = CloseRoots(at_ms, self.roots.retirable(now)).to_body()
+            self._log.propose(CLOSE_ROOTS, payload, now, self._closed)
 
     def _closed(self, outcome: Outcome) -> None:
         self._is_proposing = False
@@ -198,19 +189,19 @@ class Anchoring(Frontier):
 
     def _anchor(self, now: Now) -> None:
         roots = self.roots
-        if roots.is_enabled and (report := roots.reports.pending(roots.table)):
-            self._propose(REPORT, report, now, is_complete=False)
+        if report := roots.reports.pending(roots.table):
+            self._propose(report, now, is_complete=False)
             return
         logs, reported = self._unanchored_logs(), self._first_reports
         is_first = reported is not None and self._core.own.inception not in reported
-        awaited = {each.node for each in self.awaited(now)} if roots.is_enabled else set()
+        awaited = {each.node for each in self.awaited(now)}
         must_report = is_first or bool(roots.reports.lost(roots.table))
         self._schedule.is_turn |= must_report
         due, is_complete = logs.due(
             now.monotonic_us,
             self._schedule.round_us,
             is_first=is_first,
-            count_max=NEW_HEAD_COUNT_MAX if roots.is_enabled else 0,
+            count_max=NEW_HEAD_COUNT_MAX,
             is_awaited=awaited.__contains__,
         )
         self._schedule.is_turn &= not is_complete
@@ -222,15 +213,13 @@ class Anchoring(Frontier):
             self.deadline = self._due_us = now.monotonic_us + MILLISECOND_US
         elif not anchors and not must_report:
             self._close(now)
-        elif roots.is_enabled:
-            report = roots.reports.build(roots.table, anchors, is_complete=is_complete)
-            self._propose(REPORT, report, now, is_complete=is_complete)
         else:
-            self._propose(ANCHOR, Anchors(anchors, is_complete), now, is_complete=is_complete)
+            report = roots.reports.build(roots.table, anchors, is_complete=is_complete)
+            self._propose(report, now, is_complete=is_complete)
 
-    def _propose(self, kind: str, payload: Record, now: Now, *, is_complete: bool) -> None:
+    def _propose(self, report: Record, now: Now, *, is_complete: bool) -> None:
         self._is_proposing = True
-        self._log.propose(kind, payload.to_body(), now, partial(self._anchored, now, is_complete))
+        self._log.propose(REPORT, report.to_body(), now, partial(self._anchored, now, is_complete))
 
     def _unanchored_logs(self) -> UnanchoredLogs:
         core, roots = self._core, self.roots

@@ -13,7 +13,6 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from hive.memory.deltas.log import Head, head_after
-from hive.protocol.certified_log.anchors.index import ANCHOR_COUNT_MAX
 from hive.protocol.consensus.final_past.finality import Finality
 from hive.protocol.consensus.schedule import AnchorSchedule
 from hive.protocol.core import Core
@@ -93,8 +92,8 @@ class UnanchoredLogs:
         patience_us: int,
         *,
         is_first: bool,
-        count_max: int = 0,
-        is_awaited: Callable[[bytes], bool] = lambda writer: False,
+        count_max: int,
+        is_awaited: Callable[[bytes], bool],
     ) -> tuple[list[Head], bool]:
         """The heads to anchor in one command, and whether no other head is known to be due.
 
@@ -103,13 +102,12 @@ class UnanchoredLogs:
         """
         self._collect(now_us + patience_us, is_first=is_first)
         due: list[Head] = []
-        urgent_max, count_max = count_max or CHECK_COUNT_MAX, count_max or ANCHOR_COUNT_MAX
         urgent = self._urgent if self._schedule is None or self._schedule.is_turn else {}
-        is_complete = len(urgent) <= urgent_max
+        is_complete = len(urgent) <= count_max
         watched = (
             x for x, watch in self._watched.items() if is_first or watch.check_at_us <= now_us
         )
-        for chain in (*islice(urgent, urgent_max), *islice(watched, CHECK_COUNT_MAX)):
+        for chain in (*islice(urgent, count_max), *islice(watched, CHECK_COUNT_MAX)):
             head = self._core.reader.head(chain)
             sequence, is_held = self._finality.covered(head) if head else (0, True)
             is_open = head is not None and sequence < head.sequence
