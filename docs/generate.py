@@ -182,7 +182,6 @@ EXPLAINED_ELSEWHERE = {
     "hive governance reset": {"The log continues": "governance.md#operating-the-voters"},
     "hive policy propose": {"If there is no governance": "../compliance/policies.md"},
     "hive policy retire": {"This proposes": "../compliance/garbage-collection.md"},
-    "hive upgrade": {"Install the release": "../operate/upgrading.md#switch-on-the-new-formats"},
     "hive subject erase": {"Every version": "../compliance/subject-requests.md#erase"},
     "hive subject certificate": {
         "The file does not": "../compliance/subject-requests.md#get-the-certificate"

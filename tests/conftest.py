@@ -28,7 +28,11 @@ from tests.support.forking import forking_python
 from tests.support.postgres.postgres_world import sql
 from tests.support.tiers import is_costly, is_release_case
 
-pytest_plugins = ["tests.support.node.fixtures", "tests.support.node.remedy_commands"]
+pytest_plugins = [
+    "tests.support.node.fixtures",
+    "tests.support.node.remedy_commands",
+    "tests.support.protocol.old_log",
+]
 
 # Every run draws the same examples, and none fails for being slow on a busy machine.
 settings.register_profile(

@@ -31,7 +31,7 @@ from hive.node.ownership import require_owner
 from hive.trust.capability import ALL_ACTIONS, covers_namespace
 
 from ..common.detached import delaying_starts, stop_node
-from ..common.new_node import check_listen, start_node, upgrade_new_home
+from ..common.new_node import check_listen, start_node
 from ..common.output import entries, unbroken
 from ..common.progress import bar
 from ..common.session import STORE_WAIT_S, Session
@@ -144,8 +144,6 @@ def _move(
         switch.folder.mkdir(mode=0o700, exist_ok=True)
         if not (switch.new.exists or join(switch.new.path, agent, region, passphrase)):
             return
-        if not offer.addresses:  # it founded the federation
-            upgrade_new_home(replace(session, home=switch.new.path), passphrase)
     if is_default := bool(below) and not (options.into or switch.destination or offer.is_new_org):
         plan = Plan(offer, survey, offer.personal_prefix(switch.new.settings().name, agent), agent)
         if plan.into != into:

@@ -21,7 +21,7 @@ USERS = "acme/users"
 
 @pytest.mark.virtual_time
 def test_a_recall_in_one_namespace_finds_evidence_in_others_without_listing_all(tmp_path):
-    initialise(tmp_path / "home", upgraded=True)
+    initialise(tmp_path / "home")
 
     async def main():
         async with living(Home(tmp_path / "home"), is_online=False) as one:

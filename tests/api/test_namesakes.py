@@ -11,7 +11,7 @@ pytestmark = pytest.mark.integration
 
 
 def with_writer(scenario):
-    run_world(0, scenario, names=(FIRST, STANDBY), is_upgraded=False)
+    run_world(0, scenario, names=(FIRST, STANDBY), is_governed=False)
 
 
 async def warnings_of(world, operation, **arguments):
@@ -84,4 +84,4 @@ def test_a_charter_that_keeps_a_voter_names_a_namesake_whose_record_is_missing(m
         assert f"fits {other}," in warned
         assert not await warnings_of(world, "governance_draft", action="voters", voters=[voter])
 
-    run_world(0, scenario, names=(FIRST,), is_upgraded=False)
+    run_world(0, scenario, names=(FIRST,), is_governed=False)

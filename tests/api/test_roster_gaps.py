@@ -35,7 +35,7 @@ def test_an_access_review_lists_nodes_that_are_off_expired_or_revoked(in_world):
 
 @pytest.mark.parametrize("has_log", [False, True])
 def test_reports_disclose_a_node_that_was_stolen_while_the_author_was_off(in_world, has_log):
-    @partial(in_world, is_upgraded=has_log)
+    @partial(in_world, is_governed=has_log)
     async def scenario(world):
         await write(world)
         await world.stop("acme-1")

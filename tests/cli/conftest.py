@@ -25,7 +25,7 @@ def folder(tmp_path: Path) -> Iterator[Path]:
 def laptop(tmp_path: Path) -> Laptop:
     """An initialised single-node home."""
     laptop = Laptop(tmp_path / "home")
-    assert laptop.type("init", "--upgraded").exit_code == 0
+    assert laptop.type("init").exit_code == 0
     return laptop
 
 

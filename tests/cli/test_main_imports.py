@@ -99,7 +99,7 @@ def test_a_command_without_a_node_imports_only_the_pinned_libraries(
     tmp_path, pytestconfig, arguments
 ):
     home = tmp_path / "home"
-    hive.initialise(home, upgraded="--namespace" not in arguments)
+    hive.initialise(home)
     with hive.connect(home) as client:
         client.remember("otters hold hands")
     assert_only_pinned(imported(pytestconfig, home, arguments), arguments)

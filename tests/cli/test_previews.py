@@ -39,7 +39,6 @@ policy retire bell => bell
 policy retire home/unused =>
 org forget bell => no organisation named 'bell'
 retire desk => its nodes are
-upgrade =>
 repair --from . => contains no backup
 repair =>
 init --move => a federation of its own
@@ -133,17 +132,6 @@ def test_the_dry_run_of_a_move_checks_the_invite_and_the_address(ann, tmp_path, 
 
 def two_days_later(not_after_ms, now_ms):
     require_unexpired(not_after_ms, now_ms + 2 * 86_400_000)
-
-
-def test_the_dry_run_of_an_upgrade_needs_the_roots_signature(tmp_path, monkeypatch):
-    org = Laptop(tmp_path / "home")
-    org.ask("init", "--org", "acme")
-    assert "no node or organisation" in compared(org, "upgrade --without bob").stderr
-    for key in (org.home / "keys").glob("root*"):
-        key.rename(tmp_path / key.name)
-    preview = compared(org, "upgrade")
-    assert "root's holders must sign" in preview.stderr
-    assert "ready" not in preview.stdout
 
 
 def test_a_stopped_node_says_what_it_cannot_know(ann, tmp_path):

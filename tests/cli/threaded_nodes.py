@@ -76,9 +76,7 @@ class World:
             90,
         )
 
-    def start(self, options="", *, upgraded=True):
-        if upgraded:
-            options += " --upgraded"
+    def start(self, options=""):
         self.ask("acme", f"init --org acme --name acme-1 --listen {address()} {options}")
         self.up("acme")
 

@@ -29,7 +29,7 @@ backends = pytest.mark.parametrize("backend", ["asyncio", "trio"])
 @pytest.fixture(scope="module")
 def node(tmp_path_factory, launcher):
     home = Home(tmp_path_factory.mktemp("clients") / "home")
-    initialise(home.path, listen="127.0.0.1:0", upgraded=True)
+    initialise(home.path, listen="127.0.0.1:0")
     with processes(launcher) as start:
         yield start(home)
 
@@ -97,7 +97,7 @@ def test_a_hung_node_is_an_error(node, monkeypatch, patience_s):
 @pytest.mark.integration
 def test_the_async_client_works_embedded_and_reconnects_after_a_node_restart(tmp_path, start):
     home = Home(tmp_path / "home")
-    initialise(home.path, listen="127.0.0.1:0", upgraded=True)
+    initialise(home.path, listen="127.0.0.1:0")
 
     async def embedded():
         async with AsyncClient(home.path, agent="") as hive:

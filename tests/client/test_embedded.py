@@ -27,7 +27,7 @@ hive.remember("otters hold hands")
 
 @pytest.fixture
 def home(tmp_path: Path) -> Home:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     return Home(tmp_path / "home")
 
 

@@ -30,7 +30,7 @@ def hive(*words, input=None):
 def pair(tmp_path_factory):
     """Two nodes in two regions that serve HTTP."""
     federation = Federation(tmp_path_factory.mktemp("pair"))
-    federation.found(upgraded=True)
+    federation.found()
     members = federation.members = federation.enrol_first_nodes()[:2]
     for member, address in zip(members, free_addresses(2), strict=True):
         home = Home(member.home)

@@ -69,7 +69,7 @@ def found(keepers=(), **options):
     for org, more in options.items():
         done(f"found card --org {org} -n {org} -n commons --dir {org} -o {org}.card {more}")
     cards = " ".join(f"{org}.card" for org in options)
-    done(f"found propose --upgraded {cards} --name world --threshold {len(options)} -o first")
+    done(f"found propose {cards} --name world --threshold {len(options)} -o first")
     return ceremony("first", [*options, *keepers])
 
 
@@ -130,7 +130,7 @@ def test_a_federation_runs_with_root_and_issuer_keys_in_softhsm(softhsm, algorit
 @pytest.mark.parametrize("store", ["softhsm", "swtpm", "vault"])
 def test_a_single_home_renews_approves_and_is_restored(store, request, skew):
     uri = request.getfixturevalue(store)
-    done(f"init --upgraded --custody {uri}")
+    done(f"init --custody {uri}")
     skew.ms += 250 * 24 * HOUR_MS
     assert ask("status")["federation"]["root"] == 1
     shutil.copytree("home", "copy")
@@ -145,7 +145,7 @@ def test_a_single_home_renews_approves_and_is_restored(store, request, skew):
 
 def test_every_identity_of_a_home_moves_by_rotation(target, skew):
     custody, wanted = target
-    done("init --upgraded")
+    done("init")
     id, before = ask("remember otter")["id"], ask("agent list")["agents"][0]
     old = {k["name"]: k["key"] for k in ask("keys list")["keys"] if k["role"] == "current"}
     done(f"keys rotate me --custody {custody}")
@@ -222,14 +222,14 @@ def test_a_rotation_that_commits_to_a_foreign_key_is_not_signed():
 
 def test_rotation_stops_before_the_chain_outgrows_a_handshake(monkeypatch):
     monkeypatch.setattr("hive.federation.rotation.CHAIN_COUNT_MAX", 4)
-    done("init --upgraded")
+    done("init")
     done("org rotate issuer")
     for key in ("root", "org", "issuer"):
         assert "too long" in typed(f"org rotate {key}").stderr
 
 
 def test_a_bearer_token_cannot_name_a_module(tmp_path):
-    done("init --upgraded")
+    done("init")
     with (
         connect("home", token=ask("token create")["token"]) as client,
         pytest.raises(NotPermitted),
@@ -239,7 +239,7 @@ def test_a_bearer_token_cannot_name_a_module(tmp_path):
 
 @slow
 def test_a_node_serves_without_its_token_and_recovers(softhsm, skew):
-    initialise("home", custody=softhsm, listen=address(), upgraded=True)
+    initialise("home", custody=softhsm, listen=address())
     (token,) = Path("tokens").iterdir()
 
     async def run():
@@ -271,7 +271,7 @@ def test_a_node_serves_without_its_token_and_recovers(softhsm, skew):
 
 @slow
 def test_a_node_writes_while_vault_hangs(vault_server):
-    initialise("home", custody=vault_server.uri + "&timeout=5", upgraded=True)
+    initialise("home", custody=vault_server.uri + "&timeout=5")
 
     async def issue(home):
         with pytest.raises(CustodyUnavailable, match=r"no response within 5 s|busy"):
@@ -300,12 +300,10 @@ def test_a_detached_node_takes_its_pin_from_a_descriptor(softhsm):
             command = ["env", "HIVE_PIN_FD=0", sys.executable, "-m", "hive.cli", *line.split()]
             return subprocess.run(command, stdin=file, capture_output=True, text=True, timeout=120)
 
-    assert "wrong PIN" in hive(f"init --upgraded --custody {URI}", "wrong").stderr
+    assert "wrong PIN" in hive(f"init --custody {URI}", "wrong").stderr
     assert not Path("home").exists()
     try:
-        assert (
-            hive(f"init --upgraded --custody {URI} --listen {address()} --up", PIN).returncode == 0
-        )
+        assert hive(f"init --custody {URI} --listen {address()} --up", PIN).returncode == 0
         done("remember otter")
         done("down")
         assert "wrong PIN" in hive("up --detach", "wrong").stderr
@@ -319,7 +317,7 @@ def test_a_detached_node_takes_its_pin_from_a_descriptor(softhsm):
 
 
 def test_a_standby_gets_only_the_location_of_a_key_in_a_device(softhsm):
-    done(f"init --org acme --upgraded --custody {softhsm} --listen {address()}")
+    done(f"init --org acme --custody {softhsm} --listen {address()}")
 
     async def run():
         async with living(Home(Path("home"))) as first:

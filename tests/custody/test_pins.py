@@ -82,7 +82,7 @@ def test_an_accepted_unlock_clears_the_rejection_of_the_same_pin_in_a_file(token
 
 
 def test_a_bad_pin_file_affects_only_its_own_keys_and_an_outage_all(token, tmp_path):
-    initialise(tmp_path / "home", custody=with_file(tmp_path / "one", "right"), upgraded=True)
+    initialise(tmp_path / "home", custody=with_file(tmp_path / "one", "right"))
 
     async def states_after_signing(home, *names):
         for name in names:

@@ -32,7 +32,7 @@ def test_a_node_renews_its_token_and_warns_of_one_that_ends(vault_server, tmp_pa
 
     hive = Laptop(tmp_path / "home")
     periodic, look_up = with_token(vault_server, tmp_path / "periodic", period="1h")
-    hive.ask("init", "--upgraded", "--listen", "127.0.0.1:0", "--custody", periodic, "--up")
+    hive.ask("init", "--listen", "127.0.0.1:0", "--custody", periodic, "--up")
     try:
         eventually(lambda: look_up().get("last_renewal"), "a renewal")
         eventually(lambda: hive.ask("status")["custody"][0]["token_expires_in_s"], "its report")

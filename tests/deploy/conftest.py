@@ -45,7 +45,7 @@ class Fleet:
         self.await_output(home, "is up")
 
     def found(self):
-        self.ask("acme", f"init --if-missing --upgraded --org acme --listen {address()}")
+        self.ask("acme", f"init --if-missing --org acme --listen {address()}")
         self.up("acme")
 
     def stop(self, name):

@@ -23,7 +23,7 @@ SELECTORS = sorted({m for rule in RULES for m in re.findall(r"hive_\w+(?:{.*?})?
 
 @pytest.fixture
 def laptop(tmp_path):
-    initialise(tmp_path / "node", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "node", listen="127.0.0.1:0")
     return Laptop(tmp_path / "node")
 
 

@@ -32,7 +32,6 @@ def environment(tmp_path):
         name="acme-1",
         listen="127.0.0.1:0",
         passphrase=Passphrase(b"open sesame"),
-        upgraded=True,
     )
     (tmp_path / CREDENTIAL).write_text("open sesame\n")
     return {"HIVE_HOME": str(home), "CREDENTIALS_DIRECTORY": str(tmp_path), "TZ": "JST-9"}

@@ -22,7 +22,7 @@ def parsed(tmp_path):
 @pytest.fixture(scope="module")
 def opened(tmp_path_factory):
     home = tmp_path_factory.mktemp("import") / "home"
-    run(home, "init", "--upgraded")
+    run(home, "init")
     with connect(home) as client:
         yield home, client
 

@@ -163,7 +163,7 @@ def test_a_jsonl_export_imports_again(space):
 
 
 def test_concurrent_commands_wait_for_the_store(tmp_path):
-    run(home := tmp_path / "home", "init", "--upgraded")
+    run(home := tmp_path / "home", "init")
     command = [sys.executable, "-m", "hive.cli", "remember", "--home", home]
     processes = [subprocess.Popen([*command, f"Fact {number}"]) for number in range(3)]
     assert [each.wait() for each in processes] == [0] * 3
@@ -171,7 +171,7 @@ def test_concurrent_commands_wait_for_the_store(tmp_path):
 
 
 def test_config_may_start_with_a_byte_order_mark(tmp_path):
-    run(home := tmp_path / "home", "init", "--upgraded")
+    run(home := tmp_path / "home", "init")
     (home / "config.toml").write_text((home / "config.toml").read_text(), "utf-8-sig")
     assert run(home, "log")["entries"] == []
 

@@ -76,7 +76,7 @@ class Machine(Laptop):
         self.settings = top / "host/settings.json"
 
     def create(self):
-        initialise(self.home, listen="127.0.0.1:0", upgraded=True)
+        initialise(self.home, listen="127.0.0.1:0")
         (self.top / "secret").write_text("correct horse")
         with connect(self.home) as hive:
             hive.remember(KEPT)

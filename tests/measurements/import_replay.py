@@ -80,7 +80,7 @@ def replay_notes(home, client, revisions):
 
 def main(folder, key=""):
     with tempfile.TemporaryDirectory() as temporary:
-        initialise(home := Path(temporary, "home"), upgraded=True)
+        initialise(home := Path(temporary, "home"))
         with (
             connect(home) as client,
             patch.object(Session, "client", lambda _: nullcontext(client)),

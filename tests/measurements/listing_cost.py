@@ -28,7 +28,7 @@ def costs_ms(store, count):
 
 
 with tempfile.TemporaryDirectory() as folder:
-    initialise(f"{folder}/home", listen="127.0.0.1:0", upgraded=True)
+    initialise(f"{folder}/home", listen="127.0.0.1:0")
     with connect(f"{folder}/home") as hive:
         for user_count in (5, 10_000):
             store, costs = HiveStore(hive, scope_id=f"{user_count}"), []

@@ -48,7 +48,7 @@ class Nodes:
                 invite = self.hive(self.homes[0], "invite", home.name, role)
                 self.hive(home, "join", invite, "--listen", listen)
             else:
-                self.hive(home, "init", "--upgraded", "--org", "acme", "--listen", listen)
+                self.hive(home, "init", "--org", "acme", "--listen", listen)
             self.hive(home, "up", "--detach", "--http", http)
             stack.callback(self.hive, home, "down")
             self.addresses.append(http)

@@ -73,7 +73,7 @@ def measure(client, count=2_000):
 def main():
     with tempfile.TemporaryDirectory() as top:
         home = Path(top, "home")
-        initialise(home, upgraded=True)
+        initialise(home)
         with connect(home) as client:
             print(json.dumps(measure(client, *map(int, sys.argv[1:])), indent=1))
 

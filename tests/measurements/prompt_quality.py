@@ -17,7 +17,7 @@ from hive.testbed.docstrings import docstrings
 
 def measure(home, embedder, pairs, others=()):
     """Each pair is a memory and its task, or "" and a prompt that needs no memory."""
-    initialise(home, upgraded=True)
+    initialise(home)
     config.amend(home / "config.toml", embedder=embedder)
     texts = [*others, *(memory for memory, _ in pairs if memory)]
     with connect(home) as client:

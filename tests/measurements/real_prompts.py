@@ -106,7 +106,7 @@ def sample(items, count):
 
 def measure(home, texts, own, others):
     """The counts of the hook and of the baseline in one store."""
-    initialise(home, upgraded=True)
+    initialise(home)
     with connect(home) as client:
         for start in range(0, len(texts), BATCH_COUNT):
             client.remember_many([{"text": text} for text in texts[start : start + BATCH_COUNT]])

@@ -38,7 +38,7 @@ def main(path, count="100000"):
             (f"r{number}", line.strip()) for number, line in enumerate(islice(file, int(count)))
         ]
     with tempfile.TemporaryDirectory() as folder, chdir(folder):
-        hive("init", "--upgraded", "--listen", "127.0.0.1:0")
+        hive("init", "--listen", "127.0.0.1:0")
         hive("up", "--detach")
         try:
             sync("first", rows)

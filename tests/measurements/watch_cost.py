@@ -208,7 +208,7 @@ def running(home):
 def new_home():
     with tempfile.TemporaryDirectory() as top:
         home = Path(top, "home")
-        initialise(home, listen="127.0.0.1:0", upgraded=True)
+        initialise(home, listen="127.0.0.1:0")
         yield home
 
 

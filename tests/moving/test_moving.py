@@ -231,4 +231,4 @@ def test_a_sole_root_holder_that_follows_its_writer_copies_nothing_twice(in_worl
             texts = sorted(memory["text"] for memory in listed)
             assert texts == ["both have it", "only the founder has it"]
 
-    in_world(scenario, names=("acme-1", "acme-2"), is_upgraded=False)
+    in_world(scenario, names=("acme-1", "acme-2"), is_governed=False)

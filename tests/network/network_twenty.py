@@ -1,4 +1,4 @@
-"""Twenty node processes, by default in one cell, on the current formats."""
+"""Twenty node processes, by default in one cell."""
 
 from contextlib import contextmanager
 

@@ -31,7 +31,7 @@ def write_until_it_dies(client: Client, number: int, acknowledged: dict[str, str
 def test_a_node_killed_twenty_times_loses_no_acknowledged_write(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home, instants = Home(tmp_path / "home"), Stream(bytes(32), "kill", b"")
     acknowledged: dict[str, str] = {}
     for number in range(KILL_COUNT):
@@ -62,7 +62,7 @@ def test_a_node_killed_while_saving_its_indexes_finds_everything_again(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
     """The indexes are saved every 64 rows. A kill counts only if it leaves a partial snapshot."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     acknowledged: dict[str, str] = {}
     caught_count = 0

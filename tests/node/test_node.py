@@ -60,7 +60,7 @@ def test_a_stopped_node_announces_its_departure_and_peers_show_it_as_left(
 
 
 def test_the_log_is_one_json_object_a_line(tmp_path: Path, start: Start) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     process = start(Home(tmp_path / "home"))
     assert process.stop() == 0
     lines = [json.loads(line) for line in process.stderr.splitlines()]
@@ -69,7 +69,7 @@ def test_the_log_is_one_json_object_a_line(tmp_path: Path, start: Start) -> None
 
 
 def test_the_stop_operation_shuts_the_node_down_cleanly(tmp_path: Path, start: Start) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     process = start(Home(tmp_path / "home"))
     with process.client() as client:
         client.remember("otters hold hands")
@@ -79,7 +79,7 @@ def test_the_stop_operation_shuts_the_node_down_cleanly(tmp_path: Path, start: S
 
 
 def test_status_names_the_implementations_of_ingress_checks_and_time(tmp_path: Path) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         named = hive.status()["implementations"]
     assert [name.split(" (")[0] for name in named] == [
@@ -92,7 +92,7 @@ def test_status_names_the_implementations_of_ingress_checks_and_time(tmp_path: P
 def test_while_a_node_runs_the_client_talks_to_it_instead_of_opening_the_store(
     tmp_path: Path, start: Start
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     start(Home(tmp_path / "home"))
     with connect(tmp_path / "home") as hive:
         assert not hive.is_embedded
@@ -104,7 +104,7 @@ def test_while_a_node_runs_the_client_talks_to_it_instead_of_opening_the_store(
 def test_a_second_node_on_one_home_is_refused_and_the_first_keeps_running(
     tmp_path: Path, start: Start
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     first = start(Home(tmp_path / "home"))
     with pytest.raises(FailedToStart) as caught:
         start(Home(tmp_path / "home"))
@@ -119,7 +119,7 @@ def test_a_port_in_use_is_reported_and_the_store_is_released(tmp_path: Path, sta
     realm = found(tmp_path, ("acme",))
     first = realm.member("acme")
     start(first)
-    initialise(tmp_path / "other", listen=realm.bootstrap[0], upgraded=True)
+    initialise(tmp_path / "other", listen=realm.bootstrap[0])
     with pytest.raises(FailedToStart) as caught:
         start(Home(tmp_path / "other"))
     assert caught.value.kind == "TransportError"
@@ -147,7 +147,7 @@ def test_a_node_starts_though_one_of_its_interfaces_is_down(tmp_path: Path) -> N
 def test_a_command_that_only_writes_loads_no_index_and_the_next_recall_finds_it(
     tmp_path: Path,
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     heavy = "{'tantivy', 'hnswlib', 'hive.search.index', 'hive.search.embedders.static'}"
     script = (
         "import sys\nfrom pathlib import Path\nfrom hive.client.client import connect\n"
@@ -186,7 +186,7 @@ def test_status_and_peers_show_which_namespaces_are_provided_and_by_whom(tmp_pat
 
 
 def test_an_interrupt_while_the_store_is_opened_closes_it_again(tmp_path, monkeypatch) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     def interrupted(home, *arguments):
         monkeypatch.undo()
@@ -207,7 +207,7 @@ def test_an_interrupt_while_the_store_is_opened_closes_it_again(tmp_path, monkey
 
 
 def test_doctor_does_not_call_a_healthy_node_stale_just_after_its_start(tmp_path: Path) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     for _ in range(5):
         with connect(tmp_path / "home") as client:
             doctor = client.call("doctor")

@@ -24,7 +24,7 @@ pytestmark = pytest.mark.virtual_time
 
 @pytest.fixture
 def home(tmp_path):
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     return Home(tmp_path / "home")
 
 
@@ -78,7 +78,6 @@ def test_a_member_of_a_governed_federation_writes_and_reads_offline(tmp_path):
 def test_a_log_that_is_enabled_offline_is_read_by_the_next_command(home):
     async def main():
         async with living(home, is_online=False) as one:
-            assert one.node.governance.is_upgraded
             await one.call("policy_propose", source='namespace = "home/legal"', approve=True)
             index = one.node.governance.status().index
         async with living(home, is_online=False) as one:

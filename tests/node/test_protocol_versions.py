@@ -45,7 +45,7 @@ def build(folder: Path, versions: Versions) -> Path:
 
 @pytest.fixture
 def realm(tmp_path: Path) -> Realm:
-    return found(tmp_path, upgraded=False)
+    return found(tmp_path)
 
 
 @pytest.fixture(scope="module")

@@ -1,4 +1,4 @@
-"""A real node joins an upgraded log from its invite's checkpoint, and later becomes an archive."""
+"""A real node joins a log from its invite's checkpoint, and later becomes an archive."""
 
 import json
 
@@ -33,7 +33,6 @@ def test_a_newcomer_starts_from_a_checkpoint_and_says_when_it_needs_an_archive(
         done("up --detach --home voter")
         done("governance enable --home voter")
         assert not checkpoint_of(call("voter", "invite", kind="node", name="early")["invite"])
-        done("upgrade --yes --home voter")
         done("remember otter --namespace commons --home voter")
         old_ms = clocks.read().wall_us // 1_000
         with connect(tmp_path / "voter", opens_store=False) as client:

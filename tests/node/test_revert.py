@@ -19,7 +19,7 @@ PATIENCE_S = 90
 
 @pytest.fixture
 def pair(tmp_path, start):
-    initialise(tmp_path / "a", org_name="acme", listen=address(), upgraded=True)
+    initialise(tmp_path / "a", org_name="acme", listen=address())
     a = start(Home(tmp_path / "a"))
     with a.client() as hive:
         hive.call("agent_issue", name="scout")

@@ -59,7 +59,7 @@ def test_a_write_is_not_acknowledged_by_a_node_that_may_have_missed_a_revocation
         assert isinstance(error, NotYetDurable)
         assert "freshness issuers" in str(error)
 
-    in_world(scenario, names=NAMES, is_upgraded=False)
+    in_world(scenario, names=NAMES, is_governed=False)
 
 
 def test_a_long_stall_alone_does_not_fail_a_write(in_world):

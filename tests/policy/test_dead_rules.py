@@ -61,7 +61,7 @@ def test_a_rule_that_can_match_is_accepted(rule):
 
 def test_commands_refuse_a_dead_rule_and_the_hint_repairs_it(tmp_path):
     hive, file = Laptop(tmp_path / "home"), tmp_path / "policy.toml"
-    hive.ask("init", "--upgraded")
+    hive.ask("init")
     file.write_text(source(f"{ANY} when {{ action == {WRITE} }}"))
     for command in ("check", "test", "diff", "propose"):
         done = hive.type("policy", command, str(file))

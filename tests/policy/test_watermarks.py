@@ -28,9 +28,7 @@ def upgrade(world):
 
 @pytest.fixture
 def world():
-    world = Governed()
-    upgrade(world)
-    return world
+    return Governed()
 
 
 def written(world, node, namespace="acme/x", text="otter"):
@@ -190,7 +188,7 @@ def test_the_anchors_of_a_silent_node_count(world):
     world.until(lambda: all(holds(each, [memory.id]) for each in (world.eu, world.us, late)))
 
 
-def test_policies_from_before_the_upgrade_get_a_watermark_that_keeps_their_history():
+def test_policies_from_before_the_upgrade_get_a_watermark_that_keeps_their_history(old_log):
     world = Governed()
     gone, kept = written(world, world.us), written(world, world.us, text="heron")
     forgetting = world.us.store.delta(forget(world, world.us, gone)).delta

@@ -58,7 +58,7 @@ def test_receipts_pass_two_other_holders(in_world):
 def test_without_a_governance_log_hidden_holders_that_never_wrote_are_asked(in_world, row):
     """Each node has records only of its neighbours, and cora-1 could stand in for all of cora."""
 
-    @partial(in_world, names=(ACME, *(x for x in row if x != ACME)), is_upgraded=False)
+    @partial(in_world, names=(ACME, *(x for x in row if x != ACME)), is_governed=False)
     async def _(world):
         await in_a_row(world, *row)
         await world.advance(20)
@@ -69,7 +69,7 @@ def test_without_a_governance_log_hidden_holders_that_never_wrote_are_asked(in_w
 
 
 def test_a_certificate_waits_for_a_hidden_node_that_joined_later(in_world):
-    @partial(in_world, names=(ACME, BELL), is_upgraded=False)
+    @partial(in_world, names=(ACME, BELL), is_governed=False)
     async def _(world):
         late = world.add("acme-2")
         world.cut(BELL, late.name)

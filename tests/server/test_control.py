@@ -40,7 +40,7 @@ def test_a_bug_in_an_operation_is_reported_and_logged_and_the_node_keeps_running
 ) -> None:
     for handler in (defective, unspeakable):
         monkeypatch.setitem(DECLARED, handler.__name__, Operation(handler.__name__, handler))
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home, lines = Home(tmp_path / "home"), io.StringIO()
 
     async def main() -> list[dict[str, Any]]:
@@ -88,7 +88,7 @@ def test_a_refusal_survives_pickling() -> None:
 def test_a_write_in_progress_is_answered_when_the_node_stops(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     answers: list[dict[str, Any]] = []
 
@@ -124,7 +124,7 @@ def test_a_write_in_progress_is_answered_when_the_node_stops(
 
 
 def test_pipelined_requests_do_not_starve_other_tasks(tmp_path: Path, monkeypatch) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     turn_count, request_count = 0, 50
     turns_at_request = []

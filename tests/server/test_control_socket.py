@@ -47,7 +47,7 @@ def test_a_socket_folder_that_others_can_write_is_refused(
 def test_only_the_owner_can_access_the_control_socket(
     deep: Home, start: Callable[..., Process]
 ) -> None:
-    initialise(deep.path, listen="127.0.0.1:0", upgraded=True)
+    initialise(deep.path, listen="127.0.0.1:0")
     start(deep)
     assert deep.socket.stat().st_mode & 0o777 == 0o600
     assert deep.socket.parent.stat().st_mode & 0o777 == 0o700

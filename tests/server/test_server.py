@@ -30,7 +30,7 @@ DESCRIPTOR_COUNT = 128
 
 @pytest.fixture
 def node(tmp_path: Path, start: Callable[..., Process]) -> Process:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     return start(Home(tmp_path / "home"))
 
 
@@ -194,7 +194,7 @@ def test_a_forked_process_does_not_read_its_parents_answers(node: Process) -> No
 def test_local_clients_exhaust_neither_descriptors_nor_the_operators_access(
     tmp_path: Path, start: Callable[..., Process], crowd: ExitStack
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     node = start(Home(tmp_path / "home"), descriptor_count_max=DESCRIPTOR_COUNT)
     first = crowd.enter_context(node.client())
     for _ in range(DESCRIPTOR_COUNT):
@@ -210,7 +210,7 @@ def test_local_clients_exhaust_neither_descriptors_nor_the_operators_access(
 @pytest.mark.parametrize("hard_limit", [256, 2_048])
 def test_a_low_limit_of_open_files_resets_no_call(tmp_path, start, crowd, hard_limit):
     (address,) = free_addresses(1)
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     config.amend(tmp_path / "home" / "config.toml", http=address)
     node = start(Home(tmp_path / "home"), descriptor_count=256, descriptor_count_max=hard_limit)
     operator = crowd.enter_context(node.client())

@@ -48,7 +48,7 @@ def socket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 
 @pytest.fixture
 def laptop(tmp_path: Path, socket: Path) -> Path:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         hive.call("agent_issue", name="scribe", ssh_keys=["scribe", "scribe-next"])
     return tmp_path / "home"
@@ -132,7 +132,7 @@ def test_a_session_can_also_sign_for_a_keyring_key(laptop: Path) -> None:
 
 def test_a_write_during_a_session_change_is_signed(tmp_path: Path) -> None:
     async def main() -> None:
-        home = Home(initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True).path)
+        home = Home(initialise(tmp_path / "home", listen="127.0.0.1:0").path)
         async with living(home, is_online=False) as me:
             await me.call("agent_session", name="me")
             async with trio.open_nursery() as nursery:

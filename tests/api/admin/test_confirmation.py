@@ -13,7 +13,7 @@ from simulations.nodes import homes, operators
 
 @pytest.fixture
 def run(in_world):
-    return partial(in_world, names=("acme-1", "acme-2", "bell-1"), is_upgraded=False)
+    return partial(in_world, names=("acme-1", "acme-2", "bell-1"), is_governed=False)
 
 
 async def restore(world, node, days=0):
@@ -63,7 +63,7 @@ def test_a_peer_of_another_organisation_confirms_and_an_own_node_does_not(run, d
 
 
 def test_an_organisation_without_a_partner_has_a_day_and_then_needs_its_operator(in_world):
-    @partial(in_world, names=("acme-1", "acme-2"), is_upgraded=False)
+    @partial(in_world, names=("acme-1", "acme-2"), is_governed=False)
     async def scenario(world):
         await homes.back_up(world.machines["acme-1"])
         await restore(world, "acme-1", 0.9)
@@ -78,7 +78,7 @@ def test_an_organisation_without_a_partner_has_a_day_and_then_needs_its_operator
 
 
 def test_a_restored_only_node_is_not_alone_and_says_what_to_repeat(in_world):
-    @partial(in_world, names=("acme-1",), is_upgraded=False)
+    @partial(in_world, names=("acme-1",), is_governed=False)
     async def scenario(world):
         await homes.back_up(world.machines["acme-1"])
         await restore(world, "acme-1", 0)
@@ -91,7 +91,7 @@ def test_a_restored_only_node_is_not_alone_and_says_what_to_repeat(in_world):
 
 
 def test_the_operator_does_not_confirm_a_node_that_the_backup_lacks(in_world):
-    @partial(in_world, names=("acme-1",), is_upgraded=False)
+    @partial(in_world, names=("acme-1",), is_governed=False)
     async def scenario(world):
         await homes.back_up(world.machines["acme-1"])
         await operators.enrol_node(world.machines["acme-1"], world.add("acme-2"))
@@ -123,7 +123,7 @@ def test_a_restore_in_place_keeps_the_revocations_and_needs_no_confirmation(
 
 
 def test_a_restored_root_holder_does_not_renew_a_partner_on_that_partners_word(in_world):
-    @partial(in_world, names=("acme-1", "bell-1"), is_upgraded=False)
+    @partial(in_world, names=("acme-1", "bell-1"), is_governed=False)
     async def scenario(world):
         async def days_left():
             orgs = (await world.call("acme-1", "org_list"))["organisations"]
@@ -144,7 +144,7 @@ def test_a_restored_root_holder_does_not_renew_a_partner_on_that_partners_word(i
 def test_a_restored_writer_keeps_its_agents_only_if_its_former_identity_is_retired(
     in_world, reason
 ):
-    @partial(in_world, names=("acme-1", "acme-2"), is_upgraded=False)
+    @partial(in_world, names=("acme-1", "acme-2"), is_governed=False)
     async def scenario(world):
         call = partial(world.call, "acme-2")
         for name in ("idle", "leaked"):
@@ -173,7 +173,7 @@ def test_a_restored_writer_keeps_its_agents_only_if_its_former_identity_is_retir
 
 
 def test_writes_under_a_void_grant_return_when_the_root_holders_repeat_it(in_world):
-    @partial(in_world, names=("acme-1", "bell-1", "cora-1"), is_upgraded=False)
+    @partial(in_world, names=("acme-1", "bell-1", "cora-1"), is_governed=False)
     async def scenario(world):
         async def texts(node):
             return {each["text"] for each in (await world.call(node, "list"))["memories"]}

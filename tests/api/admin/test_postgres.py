@@ -31,7 +31,7 @@ def test_a_restore_after_the_retirement_keeps_audited_writes(tmp_path, postgres_
         )
 
     monkeypatch.chdir(tmp_path)
-    hive(f"init --upgraded --listen {free_addresses(1)[0]} --home first")
+    hive(f"init --listen {free_addresses(1)[0]} --home first")
     with Federation(tmp_path, {}) as nodes:
         nodes.start("first")
         add("lost")
@@ -61,7 +61,7 @@ def test_retire_takes_the_writes_in_postgres_once_it_is_confirmed(
     tmp_path, postgres_url, monkeypatch
 ):
     monkeypatch.chdir(tmp_path)
-    hive(f"init --upgraded --listen {free_addresses(1)[0]} --home first")
+    hive(f"init --listen {free_addresses(1)[0]} --home first")
     with Federation(tmp_path, {}) as nodes:
         nodes.start("first")
         invite = hive("invite lost --standby --home first")["invite"]

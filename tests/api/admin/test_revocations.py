@@ -69,7 +69,7 @@ def findings(told: dict[str, Any]) -> list[tuple[str, str, str]]:
 
 
 def test_doctor_and_refusals_distinguish_revocation_from_expiry(tmp_path: Path) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
         async with living(Home(tmp_path / "home"), is_online=False) as one:
@@ -104,7 +104,7 @@ def test_doctor_and_refusals_distinguish_revocation_from_expiry(tmp_path: Path) 
 
 
 def test_doctor_explains_every_refusal_except_routine_ones(tmp_path: Path) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
         async with living(Home(tmp_path / "home"), is_online=False) as one:
@@ -191,7 +191,7 @@ def test_foreign_revocations_of_a_local_agent_do_not_crash_the_node(
 
 
 def test_doctor_reports_a_configured_agent_that_is_missing(tmp_path: Path) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     write(home.config_file, home.settings(agent="ghost"))
 

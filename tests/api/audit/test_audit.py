@@ -314,7 +314,7 @@ def test_the_commands_query_export_and_verify(served, tmp_path):
 
 
 def test_an_embedded_client_records_and_a_full_store_refuses_only_audited_reads(tmp_path):
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     write(home.config_file, home.settings(map_mib_max=8))
     with connect(home.path) as hive:

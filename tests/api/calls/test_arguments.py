@@ -19,7 +19,7 @@ from tests.support.node.node_processes import Process
 @pytest.fixture(scope="module")
 def hive(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Client]:
     path = tmp_path_factory.mktemp("laptop") / "home"
-    initialise(path, listen="127.0.0.1:0", upgraded=True)
+    initialise(path, listen="127.0.0.1:0")
     with connect(path) as client:
         yield client
 
@@ -137,7 +137,7 @@ BAD_LINES = [
 def test_no_line_on_the_control_socket_harms_the_node(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     process = start(Home(tmp_path / "home"))
     with socket.socket(socket.AF_UNIX) as raw, raw.makefile("rb") as answers:
         raw.connect(str(process.home.socket))

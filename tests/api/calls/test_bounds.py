@@ -12,7 +12,7 @@ from hive.search.ranking import question
 @pytest.fixture(scope="module")
 def hive(tmp_path_factory):
     home = tmp_path_factory.mktemp("cost") / "home"
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     with connect(home) as client:
         client.remember_many([{"text": f"Valve {n} is checked"} for n in range(200)])
         client.remember("Ann owns the budget", key="budget")

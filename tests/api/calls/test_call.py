@@ -32,7 +32,7 @@ def secrets():
 @pytest.fixture(scope="module")
 def scribe(tmp_path_factory, secrets):
     home = tmp_path_factory.mktemp("access") / "home"
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     with connect(home) as hive:
         hive.agent_issue(name="scribe", capabilities=GRANTS)
         secrets += hive.remember_many([{"text": "secret pump"}] * 200, namespace="home/secret")
@@ -47,7 +47,7 @@ def scribe(tmp_path_factory, secrets):
 
 @pytest.fixture
 def home(tmp_path):
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     return tmp_path / "home"
 
 

@@ -167,7 +167,7 @@ def test_every_kind_of_denial_is_in_the_read_log():
 
 
 def test_a_write_that_is_refused_before_ingress_is_counted(tmp_path):
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         with pytest.raises(Refused, match="not_covered"):
             hive.remember("Not ours to write", namespace="bell/notes")

@@ -28,7 +28,7 @@ TEXT = "otters hold hands"
 @pytest.fixture
 def opened(tmp_path: Path) -> Opened:
     home = Home(tmp_path / "home")
-    initialise(home.path, listen="127.0.0.1:0", upgraded=True)
+    initialise(home.path, listen="127.0.0.1:0")
 
     @asynccontextmanager
     async def open_() -> AsyncIterator[Api]:

@@ -106,7 +106,7 @@ def test_revoking_at_such_a_node_keeps_the_writes_that_it_does_not_store(tmp_pat
 
 
 def test_audited_reads_do_not_widen_it(tmp_path):
-    initialise(path := tmp_path / "home", upgraded=True)
+    initialise(path := tmp_path / "home")
     ward = "home/patients/ward-1"
 
     async def scene():

@@ -28,7 +28,7 @@ DAY_MS = 86_400_000
 
 @pytest.fixture
 def home(tmp_path):
-    return Home(initialise(tmp_path / "laptop", listen="127.0.0.1:0", upgraded=True).path)
+    return Home(initialise(tmp_path / "laptop", listen="127.0.0.1:0").path)
 
 
 class Scene:

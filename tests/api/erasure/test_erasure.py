@@ -32,7 +32,7 @@ def traces(home):
 
 @pytest.fixture
 def home(tmp_path):
-    return Home(initialise(tmp_path / "laptop", listen="127.0.0.1:0", upgraded=True).path)
+    return Home(initialise(tmp_path / "laptop", listen="127.0.0.1:0").path)
 
 
 async def eventually_returns(node, check, verb, **arguments):

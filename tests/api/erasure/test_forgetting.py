@@ -18,7 +18,7 @@ _numbers = itertools.count()
 @pytest.fixture(scope="module")
 def hive(tmp_path_factory):
     home = tmp_path_factory.mktemp("erasure") / "home"
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     with connect(home) as client:
         yield client
 

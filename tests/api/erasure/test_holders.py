@@ -27,7 +27,7 @@ def test_a_partner_names_a_retired_node_only_for_earlier_memories(in_world, has_
         status = await world.call("bell-1", "forget_status", id=id)
         assert (status["unconfirmed"], [x["name"] for x in status["retired"]]) == ([], ["acme-2"])
 
-    in_world(scenario, is_upgraded=has_log)
+    in_world(scenario, is_governed=has_log)
 
 
 def test_a_node_that_was_retired_behind_a_partition_is_named_for_later_memories(in_world):

@@ -16,13 +16,9 @@ LAPTOP, DESK = "home-1", "home-2"
 KEYS = ("root", "org", "issuer")
 
 
-async def upgrade(world):
-    await world.call(LAPTOP, "upgrade")
-
-
 @pytest.fixture
 def at_home(in_world):
-    return partial(in_world, names=(LAPTOP,), is_upgraded=False, setup=upgrade)
+    return partial(in_world, names=(LAPTOP,), is_governed=False)
 
 
 async def add_desk(world):

@@ -145,7 +145,7 @@ def test_only_a_retired_members_successor_forgets_what_it_wrote(in_world, reason
         valid = succession.proof_for(cy.federation, cy.own.org)
         assert await is_erased_by(valid) == (reason == "retired")
 
-    in_world(scenario, names=("acme-1", "bell-1"), is_upgraded=False)
+    in_world(scenario, names=("acme-1", "bell-1"), is_governed=False)
 
 
 def test_a_marker_counts_only_from_a_later_member_and_for_a_former_one(in_world):
@@ -171,4 +171,4 @@ def test_a_marker_counts_only_from_a_later_member_and_for_a_former_one(in_world)
         assert len(await after_marker(cy, founder, later, former, founder, former)) == 3
         assert await after_marker(cy, former, later) == ["founder", "later"]
 
-    in_world(scenario, names=("acme-1", "bell-1"), is_upgraded=False)
+    in_world(scenario, names=("acme-1", "bell-1"), is_governed=False)

@@ -117,7 +117,7 @@ def test_a_memory_that_is_withdrawn_and_shared_again_stays_one_memory(in_world):
             assert await machine.seen() == ["From the start"]
             assert not await machine.has_on_disk("zqrule")
 
-    in_world(scenario, names=("acme-1",), is_upgraded=False)
+    in_world(scenario, names=("acme-1",), is_governed=False)
 
 
 def test_starts_and_stops_reach_it_through_the_server_and_others_cannot_fake_them(in_world):
@@ -168,4 +168,4 @@ def test_starts_and_stops_reach_it_through_the_server_and_others_cannot_fake_the
         await world.advance(3)
         assert await bob.namespace() == shared
 
-    in_world(scenario, names=("acme-1",), is_upgraded=False)
+    in_world(scenario, names=("acme-1",), is_governed=False)

@@ -37,7 +37,7 @@ def test_a_writer_with_chosen_rights_gains_no_namespace_at_renewal(in_world):
         assert world.node("acme-2").own.record != first_record
         assert prefixes_of(world.node("acme-2")) == {"acme/web"}
 
-    in_world(scenario, names=("acme-1",), is_upgraded=False)
+    in_world(scenario, names=("acme-1",), is_governed=False)
 
 
 def test_a_start_by_a_revoked_author_shares_nothing(team):

@@ -44,7 +44,7 @@ def test_a_joiner_must_confirm_again_if_a_partner_is_a_server(in_world):
         await bind(["acme", "hub"], Mock())
         assert await bob.namespace() == namespace
 
-    in_world(scenario, names=("acme-1",), is_upgraded=False)
+    in_world(scenario, names=("acme-1",), is_governed=False)
 
 
 def test_a_preview_names_a_server_that_has_not_joined_yet(in_world):
@@ -66,4 +66,4 @@ def test_a_preview_names_a_server_that_has_not_joined_yet(in_world):
         await trio.to_thread.run_sync(preview)
         assert "hub is a server" in said[-1]
 
-    in_world(scenario, names=("acme-1",), is_upgraded=False)
+    in_world(scenario, names=("acme-1",), is_governed=False)

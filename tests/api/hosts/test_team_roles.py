@@ -25,7 +25,6 @@ def statement_of(person):
 def test_colleagues_exchange_without_the_founder_until_one_is_expelled(in_world):
     async def scenario(world):
         ann = Clone(world, "acme-1")
-        await ann.call("upgrade")
         bob = await ann.add_colleague("bob")
         cy = await bob.add_colleague("cy")
         await world.settle()
@@ -56,7 +55,7 @@ def test_colleagues_exchange_without_the_founder_until_one_is_expelled(in_world)
         (outcome,) = await world.node(bob.node).admit([statement_of(cy)])
         assert outcome.startswith("signer_revoked")
 
-    in_world(scenario, names=("acme-1",), is_upgraded=False)
+    in_world(scenario, names=("acme-1",), is_governed=False)
 
 
 def test_an_existing_federation_gets_member_signers_only_on_request(in_world, monkeypatch):
@@ -92,7 +91,7 @@ def test_an_existing_federation_gets_member_signers_only_on_request(in_world, mo
         await world.advance(STALE_S)
         assert not is_fresh(cy)
 
-    in_world(scenario, names=("acme-1", "bell-1", "cora-1"), is_upgraded=False)
+    in_world(scenario, names=("acme-1", "bell-1", "cora-1"), is_governed=False)
 
 
 def test_private_writes_need_neither_the_founder_nor_a_colleagues_clock(in_world):
@@ -111,4 +110,4 @@ def test_private_writes_need_neither_the_founder_nor_a_colleagues_clock(in_world
         await world.call("bob-2", "remember", text="Personal", namespace="bob")
         await bob.gets("Personal")
 
-    in_world(scenario, names=("acme-1",), is_upgraded=False)
+    in_world(scenario, names=("acme-1",), is_governed=False)

@@ -30,7 +30,7 @@ pytestmark = pytest.mark.integration
 
 @pytest.fixture
 def with_founder(in_world):
-    return partial(in_world, names=("acme-1",), is_upgraded=False)
+    return partial(in_world, names=("acme-1",), is_governed=False)
 
 
 async def add_server(inviter, name="hub"):
@@ -57,7 +57,6 @@ async def invite_again(inviter, invitee, *, stops=False):
 async def remote_team(world):
     """Two people start in one office. The colleague adds a server, and both go home."""
     ann = Clone(world, "acme-1")
-    await ann.call("upgrade")
     first = await ann.store("From the start")
     bob = await ann.add_colleague("bob")
     hub = await add_server(bob)
@@ -114,7 +113,6 @@ def test_a_server_restores_what_an_expulsion_cut_off_in_a_project_without_the_fo
     @with_founder
     async def _(world):
         ann = Clone(world, "acme-1")
-        await ann.call("upgrade")
         hub = await add_server(ann)
         cy = Clone(world, (await ann.add_colleague("cy")).node, "api")
         first = await cy.store("zqport 8")
@@ -167,7 +165,6 @@ def test_a_team_forgets_a_former_members_rule_and_goes_on_without_the_founder(wi
     @with_founder
     async def _(world):
         ann = Clone(world, "acme-1")
-        await ann.call("upgrade")
         hub = await add_server(ann)
         rule = await (await ann.add_colleague("bob")).store("Deploy on Fridays")
         await ann.gets("Deploy on Fridays")
@@ -190,7 +187,6 @@ def test_a_colleague_behind_nat_approves_a_forget_through_the_server(with_founde
     @with_founder
     async def _(world):
         ann = Clone(world, "acme-1")
-        await ann.call("upgrade")
         hub = await add_server(ann)
         cy = await ann.add_colleague("cy")
         rule = await cy.store("Deploy on Fridays")
@@ -283,7 +279,6 @@ def test_a_restored_founder_behind_nat_finds_a_colleague_without_a_server(with_f
     @with_founder
     async def _(world):
         ann = Clone(world, "acme-1")
-        await ann.call("upgrade")
         bob = await ann.add_colleague("bob")
         await world.advance(12)
         await ann.back_up()

@@ -24,7 +24,7 @@ LOGS_COUNT, EACH_COUNT = 12, 100
 def test_the_newest_of_many_logs_are_found_without_reading_them_all(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     settings = home.settings()
 
@@ -67,7 +67,7 @@ def test_the_newest_of_many_logs_are_found_without_reading_them_all(
 def test_listing_continues_past_a_corrupt_entry(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
 
     async def main() -> None:
@@ -90,7 +90,7 @@ def test_listing_continues_past_a_corrupt_entry(
 
 def test_truncating_a_log_does_not_load_it_into_memory(tmp_path: Path) -> None:
     """The author may have written gigabytes before the fork, and every peer truncates at once."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
 
     async def main() -> None:
@@ -113,7 +113,7 @@ def test_truncating_a_log_does_not_load_it_into_memory(tmp_path: Path) -> None:
 
 def test_a_node_stops_cleanly_during_a_log_truncation(tmp_path: Path) -> None:
     """The commit notification arrives after the driver has stopped, and must not raise in trio."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
 
     async def main() -> None:

@@ -33,7 +33,7 @@ NUMBERS = itertools.count()
 @pytest.fixture(scope="module")
 def hive(tmp_path_factory):
     home = tmp_path_factory.mktemp("memories") / "home"
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     with connect(home) as client:
         unchecked = client.call
 
@@ -228,7 +228,7 @@ def test_bad_input_writes_nothing(hive, name, arguments, error):
 
 
 def test_other_tasks_run_while_a_recall_result_is_built_and_encoded(tmp_path, monkeypatch):
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     turns, seen, hit_view = [], set(), reading.hit_view
     monkeypatch.setattr("hive.node.concurrency.pacing.SLICE_S", 0)
     monkeypatch.setattr(

@@ -11,7 +11,7 @@ HOUR_S = 3_600
 @pytest.fixture(scope="module")
 def client(tmp_path_factory):
     home = tmp_path_factory.mktemp("once") / "home"
-    run(home, "init", "--upgraded")
+    run(home, "init")
     with connect(home) as client:
         yield client
 

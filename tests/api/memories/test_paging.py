@@ -177,7 +177,7 @@ def test_a_cursor_moves_within_a_pool(in_pool):
 
 def test_an_export_has_the_memories_that_are_updated_meanwhile(tmp_path, monkeypatch):
     monkeypatch.setattr("hive.importers.exporting.PAGE_COUNT", 3)
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         ids = hive.call("remember_many", items=[{"text": name} for name in NAMES])["ids"]
         list_page = type(hive).list

@@ -18,7 +18,7 @@ def ms(time):
 @pytest.fixture(scope="module")
 def hive(tmp_path_factory):
     home = tmp_path_factory.mktemp("recall") / "home"
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     with connect(home) as client:
         yield client
 

@@ -18,7 +18,7 @@ KEYS = ["", " ", "a", "A", "a ", "caf\u00e9", "cafe\u0301", "a\0b", "../x", "%_\
 @pytest.fixture(scope="module")
 def hive(tmp_path_factory):
     home = tmp_path_factory.mktemp("keys") / "home"
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     with connect(home) as client:
         unchecked = client.call
 

@@ -73,7 +73,7 @@ class Site:
 
 @asynccontextmanager
 async def open_site(path):
-    initialise(path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(path / "home", listen="127.0.0.1:0")
     async with living(Home(path / "home"), is_online=False) as node, trio.open_nursery() as nursery:
         yield Site(node, nursery)
         nursery.cancel_scope.cancel()

@@ -42,7 +42,7 @@ def test_a_cursor_resumes_at_the_snapshot_or_is_rejected(in_world):
         with pytest.raises(ConfigError, match="reverted"):
             await read(world, later_run)
 
-    in_world(scenario, names=(NODE,), is_upgraded=False)
+    in_world(scenario, names=(NODE,), is_governed=False)
 
 
 @pytest.mark.parametrize("remote", [b"", bytes(16)])
@@ -61,4 +61,4 @@ def test_a_cursor_in_the_released_layout_keeps_working(in_world, monkeypatch, re
         with pytest.raises(ConfigError, match="reverted"):
             await read(world, ahead)
 
-    in_world(scenario, names=(NODE,), is_upgraded=False)
+    in_world(scenario, names=(NODE,), is_governed=False)

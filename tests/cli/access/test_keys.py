@@ -15,7 +15,7 @@ HOME = "--home home"
 @pytest.fixture
 def backup(folder: Path) -> Path:
     """Creates a home and backs up its initial keys."""
-    done(f"init --upgraded {HOME}")
+    done(f"init {HOME}")
     done(f"keys backup first.keys {secret(folder)} {HOME}")
     return folder
 
@@ -60,7 +60,7 @@ def test_recovering_a_current_key_prints_no_warning(backup: Path) -> None:
 
 
 def test_a_key_backup_covers_derived_agents_that_are_issued_after_it(folder: Path) -> None:
-    done(f"init --upgraded {HOME}")
+    done(f"init {HOME}")
     for name in ("ada", "bob"):
         (folder / "names").write_text(name)
         assert "hive_" in done(f"agent issue-many names --private home --tokens {HOME}").stdout

@@ -7,7 +7,7 @@ from tests.support.cli.shell import Laptop
 
 def test_bad_charters_change_nothing(laptop, tmp_path):
     other, foreign, cut = Laptop(tmp_path / "other"), tmp_path / "foreign", tmp_path / "cut"
-    other.ask("init", "--upgraded")
+    other.ask("init")
     other.ask("governance", "enable", "-o", str(foreign))
     cut.write_bytes(foreign.read_bytes()[:200])
     for line, code, reason in (

@@ -56,7 +56,7 @@ def succeeds(world, home, line):
 
 
 def test_the_hint_of_an_unobtainable_assertion_works(world):
-    world.ask("acme", "init --upgraded --org acme --region eu")
+    world.ask("acme", "init --org acme --region eu")
     (warning,) = warnings_for(world, "acme", "acme/health")
     assert "hipaa=true, which no organisation" in warning
     world.ask("acme", "policy propose p.toml --approve")
@@ -108,7 +108,7 @@ def test_with_offline_keys_a_grant_takes_effect_at_the_issuers_renewal(world, tm
 
 @pytest.mark.slow
 def test_an_expelled_node_learns_it_after_a_restart_and_the_owners_forget_its_memories(world):
-    world.start(upgraded=False)
+    world.start()
     world.enrol("bell")
     join, fingerprint = world.apply("corp", "--share commons --share bell/joint", sponsor="bell")
     world.ask("acme", f"org approve corp --fingerprint {fingerprint}")
@@ -159,9 +159,6 @@ def test_an_expelled_node_learns_it_after_a_restart_and_the_owners_forget_its_me
     assert not on_disk("corp", "from bell in bell/joint")
 
     world.ask("acme", "governance enable --voter acme/acme-1 --dir acme/keys --dir bell/keys")
-    for flag in ("--dry-run", "--yes"):
-        world.fails("acme", f"org forget corp -n commons {flag}", 1, "hive upgrade")
-    succeeds(world, "acme", "upgrade --yes")
     targets = world.ask("acme", "org forget corp -n commons --dry-run")["targets"]
     world.fails("acme", f"forget {targets[0]} --yes", 3, "hive org forget corp")
     (action,) = world.ask("acme", "org forget corp -n commons --yes")["actions"]

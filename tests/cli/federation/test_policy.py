@@ -16,7 +16,7 @@ HIPAA = ("--assertion", "hipaa_compliant=true")
 @pytest.fixture
 def org(tmp_path):
     made = Laptop(tmp_path / "home")
-    made.ask("init", "--upgraded", "--org", "org", "--region", "eu-west", *HIPAA)
+    made.ask("init", "--org", "org", "--region", "eu-west", *HIPAA)
     return made
 
 

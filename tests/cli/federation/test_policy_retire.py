@@ -56,7 +56,6 @@ def test_a_retired_namespace_leaves_the_disk_and_its_bundle_revives_nothing(tmp_
 def test_an_older_backup_revives_a_retired_namespace_only_in_another_home(tmp_path):
     laptop, rescue, backup = Laptop(tmp_path / "home"), Laptop(tmp_path / "new"), tmp_path / "old"
     laptop.ask("init", "--org", "acme")
-    laptop.ask("upgrade", "--yes")
     secret = laptop.ask("remember", "the otter is secret", "-n", OLD)["id"]
     laptop.ask("remember", "a heron stays", "-n", "acme/notes")
     laptop.ask("backup", str(backup))
@@ -80,7 +79,6 @@ def test_an_older_backup_revives_a_retired_namespace_only_in_another_home(tmp_pa
 def test_a_retired_namespace_leaves_postgres(tmp_path, postgres_server, postgres_url):
     laptop = Laptop(tmp_path / "home")
     laptop.ask("init", "--org", "acme")
-    laptop.ask("upgrade", "--yes")
     home = Home(laptop.home)
     config.write(home.config_file, home.settings(postgres_url=postgres_url))
     with connect(laptop.home) as hive:

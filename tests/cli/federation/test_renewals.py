@@ -14,7 +14,7 @@ from tests.support.cli.shell import done, typed
 @pytest.fixture
 def home(folder: Path) -> Path:
     done("found card --org acme -n acme --dir acme-founder -o acme.card")
-    done("found propose --upgraded --name world --threshold 1 acme.card -o proposal")
+    done("found propose --name world --threshold 1 acme.card -o proposal")
     done("found sign proposal --dir acme-founder -o acme.sig")
     done("found combine proposal acme.sig -o federation.root")
     place = "--name acme-1 --region eu-west --listen 127.0.0.1:7441"
@@ -48,7 +48,7 @@ def test_two_of_three_keepers_sign_for_their_organisation(folder: Path) -> None:
     card = "found card --org acme -n acme --dir cyd -o acme.card --keys-needed 2"
     assert typed(card).exit_code == 2
     done(f"{card} --keeper ann.card --keeper bob.card")
-    done("found propose --upgraded --name world --threshold 1 acme.card -o proposal")
+    done("found propose --name world --threshold 1 acme.card -o proposal")
     for name in ("ann", "bob", "cyd"):
         done(f"found sign proposal --dir {name} -o {name}.sig")
     alone = typed("found combine proposal cyd.sig -o alone.root")

@@ -40,7 +40,7 @@ def kept_by_three(folder: Path) -> Path:
         "found card --org acme -n acme --dir cyd -o acme.card --keys-needed 2"
         " --keeper ann.card --keeper bob.card"
     )
-    done("found propose --upgraded --name world --threshold 1 acme.card -o proposal")
+    done("found propose --name world --threshold 1 acme.card -o proposal")
     for name in ("ann", "cyd"):
         done(f"found sign proposal --dir {name} -o {name}.sig")
     done("found combine proposal ann.sig cyd.sig -o federation.root")
@@ -83,7 +83,7 @@ def test_verify_applies_a_revocation_file_that_the_bundle_lacks(kept_by_three: P
     verdicts = [(each["verdict"], each["reason"]) for each in json.loads(told.stdout)["deltas"]]
     assert (told.exit_code, verdicts) == (1, [("valid", ""), ("refused", "revoked")])
     assert "had been retired" in told.stderr
-    done(f"init --upgraded --home other {PLACE}")
+    done(f"init --home other {PLACE}")
     done("remember seals --home other")
     done("export --home other --namespace home -o other.bundle")
     refused("verify other.bundle --revocation ends.revocation", "belongs to the same federation")
@@ -114,7 +114,7 @@ def test_a_revoked_issuer_cannot_be_renewed_and_doctor_gives_the_remedy(
     folder: Path,
 ) -> None:
     done("found card --org acme --namespace acme --dir founder -o card")
-    done("found propose --upgraded --name world --threshold 1 card -o founding")
+    done("found propose --name world --threshold 1 card -o founding")
     done("found sign founding --dir founder -o signature")
     done("found combine founding signature -o world.root")
     done("init --home one --name one --founder founder --federation world.root")
@@ -151,7 +151,7 @@ def three_orgs(folder: Path) -> Path:
     for name in ("acme", "bell", "corp"):
         done(f"found card --org {name} -n {name} --dir {name} -o {name}.card")
         cards.append(f"{name}.card")
-    done(f"found propose --upgraded --name world --threshold 2 {' '.join(cards)} -o proposal")
+    done(f"found propose --name world --threshold 2 {' '.join(cards)} -o proposal")
     for name in ("acme", "bell", "corp"):
         done(f"found sign proposal --dir {name} -o {name}.sig")
     done("found combine proposal acme.sig bell.sig corp.sig -o federation.root")

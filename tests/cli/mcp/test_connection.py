@@ -29,7 +29,7 @@ def test_only_a_node_that_mcp_started_is_replaced(tmp_path):
         return int((laptop.home / builds.PID_FILE).read_text()), "restart_needed" in codes
 
     laptop = Laptop(tmp_path / "home")
-    laptop.ask("init", "--upgraded", "--listen", "127.0.0.1:0", "--outbox")
+    laptop.ask("init", "--listen", "127.0.0.1:0", "--outbox")
     laptop.ask("remember", "Deploy with make ship")
     try:
         assert hook() == hook()

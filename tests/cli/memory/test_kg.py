@@ -70,7 +70,7 @@ def test_the_index_forgets_and_recovers(ask, laptop, folder):
     for content in (outdated, b"garbage" * 999, outdated[:9_000]):
         file.write_bytes(content)
         assert objects(ask(f"kg query Ada --as-of {then}")) == ["Mill"]
-    ask("init --upgraded --home other")
+    ask("init --home other")
     shutil.copytree(file.parent, folder / "other" / "graph")
     assert not ask("kg query Ada --home other")["links"]
 

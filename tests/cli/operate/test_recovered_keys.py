@@ -73,7 +73,7 @@ def test_a_rebuild_offers_no_agent_that_may_have_been_rotated_and_revoked(world)
 
 @pytest.mark.parametrize("is_restored_first", [False, True])
 def test_a_restore_reports_the_keys_that_cannot_be_rotated(world, is_restored_first):
-    world.ask("acme", "init --upgraded --org acme")
+    world.ask("acme", "init --org acme")
     world.ask("acme", "agent issue unchanged")
     world.ask("acme", with_secret("keys backup acme.keys"))
     for line in ("keys rotate me", "org rotate issuer", "org rotate org", "org rotate root"):

@@ -14,7 +14,7 @@ from tests.support.node.node_world import HOUR_MS
 
 TEMPLATE = b"\xef\xbb\xbf# from the playbook\r\nudp_port = 0\r\ntls_port = 0 # no final newline"
 JOIN = "up --join pods.invite"
-INIT = "init --if-missing --upgraded"
+INIT = "init --if-missing"
 
 
 @pytest.fixture
@@ -95,7 +95,7 @@ def test_a_node_that_has_joined_starts_whatever_became_of_its_invite(skew, invit
 
 def test_a_folder_that_does_not_fit_is_unchanged_and_spends_no_use(invited, started):
     for home in ("other", "lost-settings", "lost-store"):
-        initialise(home, upgraded=True)
+        initialise(home)
     shutil.rmtree("lost-store/store")
     prepare("lost-store")
     prepare("lost-settings")
@@ -152,15 +152,6 @@ def test_init_if_missing_changes_nothing_in_a_complete_home(world):
 )
 def test_without_settings_a_node_listens_where_it_can_reach_the_inviter(inviter, host):
     assert first_start.default_host([inviter]) == host
-
-
-@pytest.mark.parametrize("flag", ["", "--upgraded"])
-def test_the_cost_of_the_old_formats_is_stated_when_a_partner_is_invited(world, flag):
-    made = succeeds(world, "acme", f"init --listen 127.0.0.1:0 {flag}")
-    world.up("acme")
-    assert "formats" not in made.stderr
-    invited = succeeds(world, "acme", "invite bell --kind org")
-    assert ("old formats" in invited.stderr) == (not flag)
 
 
 def test_a_home_among_other_files_warns_only_if_the_variable_names_it(world):

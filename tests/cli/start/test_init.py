@@ -76,10 +76,3 @@ def test_a_second_init_does_not_touch_the_first(laptop: Laptop) -> None:
     done = laptop.type("init", "--org", "other")
     assert (done.exit_code, "already a hive home" in done.stderr) == (1, True)
     assert (laptop.home / "config.toml").read_bytes() == before
-
-
-def test_init_upgraded_on_an_old_home_names_the_command_that_upgrades_it(empty: Laptop) -> None:
-    empty.ask("init", "--listen", "127.0.0.1:0")
-    done = empty.type("init", "--upgraded")
-    assert (done.exit_code, "`hive upgrade`" in done.stderr) == (1, True)
-    assert empty.ask("upgrade", "--wait", "1", "--yes")["upgraded"]

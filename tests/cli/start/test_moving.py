@@ -32,7 +32,7 @@ NUMBERS = itertools.count(1)
 @pytest.fixture
 def company(tmp_path):
     home = Home(tmp_path / "acme")
-    initialise(home.path, name="acme-1", org_name="acme", listen="127.0.0.1:0", upgraded=True)
+    initialise(home.path, name="acme-1", org_name="acme", listen="127.0.0.1:0")
     with Client(Embedded(home, None, online=home.settings())) as client:
         yield client
 

@@ -36,7 +36,7 @@ def typed(home: Path, *words: str, folder: Path | None = None) -> subprocess.Com
 @pytest.fixture
 def home(tmp_path: Path) -> Iterator[Path]:
     home = tmp_path / "home"
-    Laptop(home).ask("init", "--upgraded", "--listen", "127.0.0.1:0")
+    Laptop(home).ask("init", "--listen", "127.0.0.1:0")
     yield home
     Laptop(home).type("down")
 
@@ -94,7 +94,7 @@ def test_a_foreground_node_prints_its_addresses_and_exits_on_sigterm(home: Path)
 def test_a_port_in_use_is_reported_and_leaves_nothing_behind(home: Path, tmp_path: Path) -> None:
     up = json.loads(typed(home, "up", "--detach", "--json").stdout)
     other = tmp_path / "other"
-    assert typed(other, "init", "--upgraded", "--listen", up["udp"]).returncode == 0
+    assert typed(other, "init", "--listen", up["udp"]).returncode == 0
     failed = typed(other, "up", "--detach")
     assert failed.returncode != 0
     assert failed.stderr.startswith("error: ")
@@ -195,7 +195,6 @@ def test_a_command_works_with_stdin_and_stderr_closed(tmp_path: Path) -> None:
         "sh",
         *HIVE,
         "init",
-        "--upgraded",
         "--home",
         str(home),
     ]

@@ -67,7 +67,7 @@ def python(wheel, tmp_path_factory):
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     home = tmp_path_factory.mktemp("node") / "home"
-    run(forking_hive(), "init", "--upgraded", "--home", home, "--listen", "127.0.0.1:0")
+    run(forking_hive(), "init", "--home", home, "--listen", "127.0.0.1:0")
     started = run(
         forking_hive(), "up", "--detach", "--home", home, "--http", "127.0.0.1:0", "--json"
     )
@@ -172,7 +172,6 @@ def test_adapters_on_two_nodes_lose_no_write_in_silence(python, tmp_path):
         run(
             forking_hive(),
             "init",
-            "--upgraded",
             "--home",
             one,
             "--org",

@@ -23,7 +23,7 @@ from hive.node.home import Home
 @pytest.fixture(scope="module")
 def hive(tmp_path_factory):
     home = Home(tmp_path_factory.mktemp("collection") / "home")
-    initialise(home.path, listen="127.0.0.1:0", upgraded=True)
+    initialise(home.path, listen="127.0.0.1:0")
     config.write(home.config_file, replace(home.settings(), quota_namespace_mib_max=1))
     with connect(home.path) as client:
         yield client

@@ -60,7 +60,7 @@ def real_files(tmp_path):
     folder = tmp_path / "files"
     folder.mkdir()
     laptop = Laptop(tmp_path / "home")
-    laptop.ask("init", "--upgraded")
+    laptop.ask("init")
     write_released_files(folder)
     write_current_files(laptop, folder)
     return {file: laptop.ask("verify", str(file))["federation"] for file in folder.iterdir()}

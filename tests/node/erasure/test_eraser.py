@@ -41,7 +41,7 @@ def states(status):
 
 @pytest.fixture
 def home(tmp_path):
-    return Home(initialise(tmp_path / "laptop", listen="127.0.0.1:0", upgraded=True).path)
+    return Home(initialise(tmp_path / "laptop", listen="127.0.0.1:0").path)
 
 
 def test_holders_erase_while_running_and_confirm_by_receipt(launcher, tmp_path):

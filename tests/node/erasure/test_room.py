@@ -79,7 +79,7 @@ def compacted_bytes(path):
     ],
 )
 def test_a_forget_makes_room(tmp_path, write, word_count, forget):
-    initialise(path := tmp_path / "home", upgraded=True)
+    initialise(path := tmp_path / "home")
     with connect(path) as client:
         ids = write(client, word_count)
     before = compacted_bytes(path)
@@ -112,7 +112,7 @@ def test_a_store_grows_only_by_what_its_forgets_exceed_their_texts(
     lengths = [word_count // 2 + seeded.below(word_count + 2) for _ in range(count)]
     words = ([WORDS[seeded.below(len(WORDS))] for _ in range(length)] for length in lengths)
     items = [{"text": " ".join(text)} for text in words]
-    initialise(path := tmp_path / "home", upgraded=True)
+    initialise(path := tmp_path / "home")
     live = {}
     with connect(path) as client:
         for group in in_groups(items, written_together):
@@ -132,7 +132,7 @@ def test_a_store_grows_only_by_what_its_forgets_exceed_their_texts(
 
 
 def test_a_requested_compaction_packs_the_few_rows_that_an_automatic_pass_leaves(tmp_path):
-    initialise(path := tmp_path / "home", upgraded=True)
+    initialise(path := tmp_path / "home")
     with connect(path) as client:
         ids = one_by_one(client, 200)
     before = requested_compaction_bytes(path)
@@ -143,7 +143,7 @@ def test_a_requested_compaction_packs_the_few_rows_that_an_automatic_pass_leaves
 
 
 def test_an_expiry_makes_room(tmp_path, skew):
-    initialise(path := tmp_path / "home", upgraded=True)
+    initialise(path := tmp_path / "home")
     with connect(path) as client:
         client.remember_many([{"text": text, "ttl_s": 60} for text in texts(1_000, 3)])
     before = compacted_bytes(path)
@@ -154,7 +154,7 @@ def test_an_expiry_makes_room(tmp_path, skew):
 
 
 def test_the_graph_keeps_only_the_blinded_id_of_a_forgotten_memory_or_link(tmp_path):
-    initialise(path := tmp_path / "home", upgraded=True)
+    initialise(path := tmp_path / "home")
     with connect(path) as client:
         ids = client.remember_many([{"text": text, "key": text} for text in set(texts(20, 5))])
         ids.append(client.link("Pump", "made_by", "Acme")["id"])
@@ -170,7 +170,7 @@ def test_the_graph_keeps_only_the_blinded_id_of_a_forgotten_memory_or_link(tmp_p
 
 
 def test_forgetting_batched_memories_of_sixty_words_one_by_one_makes_room(tmp_path):
-    initialise(path := tmp_path / "home", upgraded=True)
+    initialise(path := tmp_path / "home")
     with connect(path) as client:
         ids = client.remember_many([{"text": text} for text in texts(384, 60)])
     before = compacted_bytes(path)
@@ -181,7 +181,7 @@ def test_forgetting_batched_memories_of_sixty_words_one_by_one_makes_room(tmp_pa
 
 @pytest.mark.parametrize("has_keys", [True, False])
 def test_a_compaction_frees_the_graph_pages_of_forgotten_memories(tmp_path, has_keys):
-    initialise(path := tmp_path / "home", upgraded=True)
+    initialise(path := tmp_path / "home")
     with connect(path) as client:
         ids = []
         for word_count in (3, 20):

@@ -177,7 +177,7 @@ def test_a_clone_of_a_member_stays_offline_until_the_issuer_enrols_it(
 def test_an_original_and_its_clones_have_distinct_identities(
     tmp_path: Path,
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     original, copies = Home(tmp_path / "home"), []
     for name in ("one", "two"):
         copies.append(clone(original, name))
@@ -214,7 +214,7 @@ def test_a_node_restored_from_an_outdated_backup_starts_new_logs(tmp_path: Path)
 
 
 def test_a_restored_laptop_takes_a_new_identity_when_it_opens(tmp_path: Path) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     with connect(home.path) as hive:
         hive.remember("before")
@@ -235,7 +235,7 @@ def test_a_key_backup_from_the_first_day_restores_a_laptop_years_later(
 ) -> None:
     """The root was renewed many times before the disk failed, and renewal continues afterwards."""
     home, backup = Home(tmp_path / "home"), tmp_path / "laptop.keys"
-    initialise(home.path, listen="127.0.0.1:0", upgraded=True)
+    initialise(home.path, listen="127.0.0.1:0")
     home.open_keyring(None).backup(backup, SECRET)
     for number in range(1, renewal_count + 5):
         if number == renewal_count + 1:
@@ -253,7 +253,7 @@ def test_records_under_a_root_are_renewed_even_if_its_next_key_is_lost(
     tmp_path: Path, skew: Skew
 ) -> None:
     home = Home(tmp_path / "home")
-    initialise(home.path, listen="127.0.0.1:0", upgraded=True)
+    initialise(home.path, listen="127.0.0.1:0")
     keyring = home.open_keyring(None)
     keyring.supplant("root", software_key(keyring.signer("root")).seed, bytes(range(32)))
     skew.ms = HALF_A_ROOT_MS + 100 * DAY_MS
@@ -264,7 +264,7 @@ def test_records_under_a_root_are_renewed_even_if_its_next_key_is_lost(
 def test_a_backup_from_before_a_key_rotation_is_restored_with_the_newer_keys(
     tmp_path: Path,
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     with connect(home.path) as hive:
         hive.remember("before")
@@ -299,7 +299,7 @@ def test_a_member_restored_from_before_its_rotation_enrols_at_the_issuer(tmp_pat
 
 def test_writes_to_an_older_store_that_was_put_back_are_indexed(tmp_path: Path) -> None:
     """The index still has the newer store's row numbers, which the next writes reuse."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     with connect(home.path) as hive:
         hive.remember("before")

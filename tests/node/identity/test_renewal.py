@@ -202,7 +202,7 @@ def test_a_laptop_that_slept_for_a_day_writes_again_within_seconds(
     tmp_path: Path, skew: Skew
 ) -> None:
     """Its records expired meanwhile, and the regular renewal check runs only once a minute."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
         async with living(Home(tmp_path / "home")) as node:

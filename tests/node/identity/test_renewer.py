@@ -61,7 +61,7 @@ async def joined(realm: Realm, inviter: Living, name: str) -> Home:
 
 @pytest.mark.parametrize("hours", [13, 25])
 def test_a_laptop_renews_its_records_when_it_opens(tmp_path: Path, skew: Skew, hours: int) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         before = hive.status()["node"]
         hive.remember("before")
@@ -77,7 +77,7 @@ def test_a_laptop_renews_its_records_when_it_opens(tmp_path: Path, skew: Skew, h
 def test_a_laptop_recovers_after_its_issuer_org_and_root_have_expired(
     tmp_path: Path, skew: Skew, days: int
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         before = hive.status()["node"]
         kept = hive.remember("otters hold hands")["id"]
@@ -96,7 +96,7 @@ def test_a_laptop_can_write_after_its_clock_was_ahead_and_is_corrected(
     tmp_path: Path, skew: Skew, days: float
 ) -> None:
     """Records renewed meanwhile start in the future, and the node must not wait for them."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     for sequence, (ahead, later) in enumerate(((days, 0), (2 * days, 1)), 1):
         skew.ms = int(ahead * 24) * HOUR_MS
         with connect(tmp_path / "home") as hive:
@@ -111,7 +111,7 @@ def test_a_running_node_can_write_after_its_clock_was_ahead_and_is_corrected(
     tmp_path: Path, skew: Skew, days: float
 ) -> None:
     """Its records were renewed meanwhile, and it is not restarted."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
         async with living(Home(tmp_path / "home"), is_online=False) as node:
@@ -131,7 +131,7 @@ def test_a_laptop_created_with_its_clock_ahead_works_once_that_time_is_reached(
 ) -> None:
     """All its records start in the future, so it must not replace its root with an earlier one."""
     skew.ms = 400 * 24 * HOUR_MS
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     skew.ms = 0
     for _ in range(2):
         with connect(tmp_path / "home") as hive, pytest.raises(Refused):
@@ -145,7 +145,7 @@ def test_a_laptop_keeps_writing_when_it_reaches_the_date_that_its_wrong_clock_sh
     tmp_path: Path, skew: Skew
 ) -> None:
     """Records renewed under the wrong clock descend from a replaced root and never become valid."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     skew.ms = 365 * 24 * HOUR_MS
     with connect(tmp_path / "home") as hive:
         hive.status()
@@ -160,7 +160,7 @@ def test_a_peer_that_never_saw_the_future_root_verifies_a_laptop_with_a_correcte
     tmp_path: Path, skew: Skew
 ) -> None:
     """The laptop's other nodes depend on this, because they reject records dated in the future."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     for days in (365, 1, 100, 700, 300, 301):
         skew.ms = days * 24 * HOUR_MS
         with connect(tmp_path / "home") as hive:
@@ -172,7 +172,7 @@ def test_a_peer_that_never_saw_the_future_root_verifies_a_laptop_with_a_correcte
 
 
 def test_a_write_dated_in_the_future_blocks_only_its_own_log(tmp_path: Path, skew: Skew) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     skew.ms = 30 * 24 * HOUR_MS
     with connect(tmp_path / "home") as hive:
         hive.remember("ahead")
@@ -193,7 +193,7 @@ def test_a_write_dated_in_the_future_blocks_only_its_own_log(tmp_path: Path, ske
 def test_doctor_reports_a_slow_clock_and_not_its_consequences(
     tmp_path: Path, skew: Skew, days: float
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     skew.ms = -int(days * 24 * HOUR_MS)
     with connect(tmp_path / "home") as hive:
         with pytest.raises(Refused, match="leaf_not_valid") as caught:
@@ -212,7 +212,7 @@ def test_a_node_whose_clock_was_ahead_can_decrypt_datagrams_for_its_current_reco
     tmp_path: Path, skew: Skew
 ) -> None:
     """Each record has its own datagram key, and the previous key has been discarded."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
         async with living(Home(tmp_path / "home"), is_online=False) as node:
@@ -230,7 +230,7 @@ def test_a_laptop_recovers_from_a_crash_between_a_root_renewal_and_its_key_updat
     tmp_path: Path, skew: Skew
 ) -> None:
     """Restoring the previous key file gives the state that such a crash leaves."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     file = tmp_path / "home" / "keys" / "root.key"
     skew.ms = 201 * 24 * HOUR_MS
     with connect(tmp_path / "home"):
@@ -248,7 +248,7 @@ def test_an_agent_is_renewed_after_a_crash_in_the_middle_of_its_rotation(
     tmp_path: Path, skew: Skew
 ) -> None:
     """Restoring the previous key file gives the state of a crash just after the new record."""
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     file = tmp_path / "home" / "keys" / "agent-me.key"
 
     async def main() -> None:
@@ -269,7 +269,7 @@ def test_an_agent_is_renewed_after_a_crash_in_the_middle_of_its_rotation(
 
 
 def test_repeated_renewal_checks_renew_only_once(tmp_path: Path, skew: Skew) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
         async with living(Home(tmp_path / "home"), is_online=False) as node:
@@ -407,7 +407,7 @@ def _take_agent(original: Home, other: Home) -> None:
 
 
 def test_a_revoked_agents_writes_are_refused_on_its_own_node_at_once(tmp_path: Path) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         hive.call("agent_issue", name="scribe")
         kept = hive.remember("before", agent="scribe")["id"]
@@ -439,7 +439,7 @@ def test_a_clock_ten_minutes_ahead_refuses_own_writes_and_names_the_clock(
 def test_an_issuer_with_a_future_start_date_is_trusted_from_that_date(
     tmp_path: Path, skew: Skew
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main() -> None:
         async with living(Home(tmp_path / "home"), is_online=False) as one:

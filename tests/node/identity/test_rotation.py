@@ -9,11 +9,9 @@ from pathlib import Path
 import pytest
 import trio
 
-from hive.api.admin import identities
-from hive.errors import NotPermitted, Refused, StateError, TransportError
-from hive.node.home import Home, initialise
+from hive.errors import NotPermitted, Refused, TransportError
+from hive.node.home import Home
 from hive.node.issuer.cosigning import LATE_MS_MAX
-from hive.node.trust import seals
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
 from hive.trust.crypto.keys import Ed25519Key
 from tests.node.identity.helpers import SAY, Thief, invited
@@ -110,33 +108,6 @@ def test_without_the_issuer_a_rotation_changes_nothing_and_says_what_it_needs(
 
     run(joined)
     run(alone)
-
-
-def test_a_node_with_too_many_logs_for_a_seal_keeps_its_key_and_can_reopen(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0")
-    home = Home(tmp_path / "home")
-    monkeypatch.setattr(seals, "SEAL_ENTRY_COUNT_MAX", 1)
-
-    async def main() -> None:
-        async with living(home, is_online=False) as one:
-            core = one.node.peer.core
-            key = core.own.key
-            for namespace in ("home/one", "home/two"):
-                await one.call("remember", text="otters", namespace=namespace)
-            with pytest.raises(StateError, match="a seal can list at most 1"):
-                await one.call("rotate", name="node")
-            assert core.own.key == key
-            # the last log is created after the check
-            monkeypatch.setattr(identities, "_require_sealable", lambda node, old: None)
-            assert not (await one.call("rotate", name="node"))["is_old_key_ended"]
-            assert core.own.key != key
-        async with living(home, is_online=False) as one:
-            assert one.logged("former_key_stands")
-            await one.call("remember", text="after")
-
-    run(main)
 
 
 def test_a_revoked_agent_cannot_return_with_its_precommitted_key(tmp_path: Path) -> None:

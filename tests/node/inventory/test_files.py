@@ -61,7 +61,7 @@ def test_everything_in_a_used_restored_and_moved_home_is_declared(company, tmp_p
     person, (http,) = Person(tmp_path), free_addresses(1)
     home, laptop = person.home, Laptop(person.home)
     (note := tmp_path / "Anna Schmidt.md").write_text("Has diabetes.\n")
-    laptop.ask("init", "--listen", "127.0.0.1:0", "--upgraded")
+    laptop.ask("init", "--listen", "127.0.0.1:0")
     laptop.ask("up", "--detach", "--http", http)
     try:
         laptop.ask("import", str(note))

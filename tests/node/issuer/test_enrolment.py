@@ -211,7 +211,7 @@ def test_a_node_that_joined_is_told_how_to_get_an_agent(tmp_path: Path) -> None:
 
 
 def test_a_joiner_receives_every_root_in_the_succession(tmp_path: Path, skew: Skew) -> None:
-    initialise(tmp_path / "home", listen=address(), upgraded=True)
+    initialise(tmp_path / "home", listen=address())
     home = Home(tmp_path / "home")
 
     async def main(*, is_joined: bool) -> None:
@@ -229,7 +229,7 @@ def test_a_joiner_receives_every_root_in_the_succession(tmp_path: Path, skew: Sk
 
 
 def test_an_invite_still_works_after_the_root_was_renewed(tmp_path: Path, skew: Skew) -> None:
-    initialise(tmp_path / "home", listen=address(), upgraded=True)
+    initialise(tmp_path / "home", listen=address())
 
     async def main() -> None:
         async with living(Home(tmp_path / "home")) as one:

@@ -20,7 +20,7 @@ DAY_MS = 24 * HOUR_MS
 
 
 def laptop(tmp_path: Path) -> Home:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     return Home(tmp_path / "home")
 
 

@@ -22,7 +22,7 @@ def epoch_of(node):
 
 
 def test_renewed_records_carry_the_policy_epoch_and_outdated_nodes_must_upgrade(tmp_path, skew):
-    done(f"init --upgraded --org acme --home {tmp_path}/one --listen {address()}")
+    done(f"init --org acme --home {tmp_path}/one --listen {address()}")
 
     async def enact(node, name):
         action = await node.call("policy_propose", source=f'namespace = "{name}"', approve=True)

@@ -71,7 +71,7 @@ def test_a_flood_from_another_organisation_does_not_bury_the_answer(tmp_path):
 
 
 def test_titles_are_found_and_an_update_hides_the_old_version(tmp_path):
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         old = hive.remember("Leaves at nine", title="Ferry")["id"]
         (hit,) = hive.call("search", text="ferry")["hits"]
@@ -83,7 +83,7 @@ def test_titles_are_found_and_an_update_hides_the_old_version(tmp_path):
 
 def test_purge_removes_terms_and_vectors_from_every_index_file(tmp_path):
     home, secret = Home(tmp_path / "home"), "xylophone quartz"
-    initialise(home.path, listen="127.0.0.1:0", upgraded=True)
+    initialise(home.path, listen="127.0.0.1:0")
     traces = [each.tobytes() for each in (*terms(secret), StaticEmbedder().embed([secret]))]
     (home.recall / "words").mkdir(parents=True)
     (home.recall / "words" / "of-an-older-release.term").write_bytes(traces[0])

@@ -31,7 +31,7 @@ DAY_MS = 24 * HOUR_MS
 
 @pytest.fixture
 def laptop(tmp_path: Path, skew: Skew) -> Laptop:
-    initialise(tmp_path / "home", listen=address(), upgraded=True)
+    initialise(tmp_path / "home", listen=address())
     return Laptop(tmp_path / "home")
 
 

@@ -54,7 +54,7 @@ def lease(world):
 
 
 def test_the_largest_memories_cross_the_slowest_link_once_and_status_shows_how_far(in_world):
-    @partial(in_world, names=(ACME, BELL), is_upgraded=False)
+    @partial(in_world, names=(ACME, BELL), is_governed=False)
     async def _(world):
         await world.stop(BELL)
         ids = await write_large(world, ACME, 20)
@@ -71,7 +71,7 @@ def test_the_largest_memories_cross_the_slowest_link_once_and_status_shows_how_f
 
 @pytest.mark.release
 def test_new_memories_overtake_a_catch_up_and_do_not_repeat_it(in_world):
-    @partial(in_world, names=(ACME, BELL), is_upgraded=False)
+    @partial(in_world, names=(ACME, BELL), is_governed=False)
     async def _(world):
         await world.stop(BELL)
         ids = await write_large(world, ACME, 60)
@@ -177,7 +177,7 @@ def test_doctor_reports_waiting_writes_receipts_and_leases_after_a_minute(three)
 
 
 def test_doctor_reports_a_catch_up_that_stops(in_world):
-    @partial(in_world, names=(ACME, BELL), is_upgraded=False)
+    @partial(in_world, names=(ACME, BELL), is_governed=False)
     async def _(world):
         await world.stop(BELL)
         ids = await write_large(world, ACME, 4)

@@ -21,12 +21,6 @@ APP = {"namespace": "acme/app"}
 FOURTH = "acme-4"
 
 
-async def form_pool_without_log(world):
-    await world.call("acme-1", "upgrade")
-    await world.settle()
-    await form_pool(world)
-
-
 @pytest.fixture
 def beside_writer(in_world):
     def run(scenario):
@@ -35,7 +29,7 @@ def beside_writer(in_world):
             await world.advance(3)
             await scenario(world)
 
-        in_world(when_ready, names=(*POOL, FOURTH), setup=form_pool_without_log, is_upgraded=False)
+        in_world(when_ready, names=(*POOL, FOURTH), setup=form_pool, is_governed=False)
 
     return run
 

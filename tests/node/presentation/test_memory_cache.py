@@ -12,7 +12,7 @@ pytestmark = pytest.mark.virtual_time
 
 @pytest.fixture
 def home(tmp_path):
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     return Home(tmp_path / "home")
 
 

@@ -17,7 +17,7 @@ TEXTS = ("otters hold hands while they sleep", "the kernel schedules threads on 
 def test_a_home_with_a_missing_embedder_does_not_open_and_gives_a_hint(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     monkeypatch.setenv("HIVE_EMBEDDER", "minilm")
     monkeypatch.setattr(models, "MINILM_PACKAGES", ("no_such_wheel",))
     with pytest.raises(ConfigError, match="not installed") as caught, connect(tmp_path / "home"):
@@ -37,7 +37,7 @@ def test_a_new_embedder_finds_earlier_memories_and_reports_inexact_results(
     except ConfigError:
         pytest.skip("the extra [minilm] (120 MB of wheels) is not installed")
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         for text in TEXTS:
             hive.remember(text)

@@ -46,7 +46,7 @@ def opened(home: Home, **quotas: int) -> Client:
 
 @pytest.fixture
 def home(tmp_path: Path) -> Home:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     return Home(tmp_path / "home")
 
 

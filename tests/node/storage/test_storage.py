@@ -35,7 +35,7 @@ PAGE = "otter " * 5_000
 
 @pytest.fixture
 def home(tmp_path: Path) -> Home:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     return Home(tmp_path / "home")
 
 
@@ -202,7 +202,7 @@ def test_tokens_are_read_and_revoked_on_a_disk_too_full_to_open_their_file(
 def test_a_full_file_system_refuses_writes_and_the_node_resumes_once_there_is_space(
     small_disk: Path, start: Start
 ) -> None:
-    initialise(small_disk / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(small_disk / "home", listen="127.0.0.1:0")
     home, ballast = Home(small_disk / "home"), small_disk / "ballast"
     ballast.write_bytes(bytes(6 << 20))
     process = start(home)
@@ -247,7 +247,7 @@ def test_a_store_that_cannot_be_created_is_reported_with_a_hint(home: Home) -> N
 
 
 def test_a_read_only_file_system_is_reported_with_a_hint(small_disk: Path) -> None:
-    initialise(small_disk / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(small_disk / "home", listen="127.0.0.1:0")
     subprocess.run(["mount", "-o", "remount,ro", str(small_disk)], check=True)
     with pytest.raises(StoreError) as caught, connect(small_disk / "home") as hive:
         hive.remember("otters hold hands")
@@ -308,9 +308,7 @@ def test_a_damaged_tls_certificate_is_reissued(home: Home, start: Start) -> None
 def test_a_sealed_keyring_opens_unattended_through_a_descriptor_only(
     tmp_path: Path, start: Start
 ) -> None:
-    initialise(
-        tmp_path / "home", listen="127.0.0.1:0", passphrase=from_text("open sesame"), upgraded=True
-    )
+    initialise(tmp_path / "home", listen="127.0.0.1:0", passphrase=from_text("open sesame"))
     home = Home(tmp_path / "home")
     process = start(home, passphrase="open sesame\n")
     with process.client() as client:
@@ -374,7 +372,7 @@ def test_a_missing_home_is_reported_with_a_hint(tmp_path: Path) -> None:
 def test_recall_works_on_a_full_disk_and_the_node_keeps_running(
     small_disk: Path, start: Start
 ) -> None:
-    initialise(small_disk / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(small_disk / "home", listen="127.0.0.1:0")
     process = start(Home(small_disk / "home"))
     with process.client() as client:
         client.remember("badgers dig")

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from hive.errors import MalformedFrame, StateError
+from hive.errors import MalformedFrame
 from hive.federation.ceremony import combine_ceremony, sign_ceremony
 from hive.federation.file import read_revocation
 from hive.federation.seal_files import without_pages
@@ -40,16 +40,12 @@ def has_whole_seal(one) -> bool:
     return bool(one.node.trust.seal_pages.roots) and not one.node.peer.seal_sync.missing_counts()
 
 
-def test_a_large_rotation_waits_for_the_upgrade_and_then_keeps_every_write(tmp_path: Path):
+def test_a_large_rotation_after_a_plain_init_keeps_every_write(tmp_path: Path):
     initialise(tmp_path / "home", listen="127.0.0.1:0")
 
     async def main():
         async with living(Home(tmp_path / "home"), is_online=False) as one:
             ids = await write_logs(one, "home")
-            with pytest.raises(StateError) as refused:
-                await one.call("rotate", name="node")
-            assert "`hive upgrade`" in refused.value.hint
-            await one.call("upgrade")
             assert (await one.call("rotate", name="node"))["is_old_key_ended"]
             await one.call("agent_issue", name="ann")
             await one.call("revoke", name="ann")

@@ -14,7 +14,7 @@ NAMES = ("acme-1", "bell-1", "bell-2")
 
 @pytest.fixture
 def run(in_world):
-    return partial(in_world, names=NAMES, is_upgraded=False)
+    return partial(in_world, names=NAMES, is_governed=False)
 
 
 async def share_notes(world):
@@ -109,7 +109,7 @@ def test_a_revoked_laptop_that_stays_offline_recalls_for_90_days_and_one(run):
 
 
 def test_an_organisation_writes_to_shared_namespaces_until_its_record_expires(in_world):
-    @partial(in_world, names=NAMES[:2], is_upgraded=False)
+    @partial(in_world, names=NAMES[:2], is_governed=False)
     async def scenario(world):
         world.node("acme-1").identity.org_renewal.signer.holder = str  # as with an offline root key
         await world.jump(89.9)
@@ -123,7 +123,7 @@ def test_an_organisation_writes_to_shared_namespaces_until_its_record_expires(in
 
 
 def test_a_member_whose_expulsion_was_lost_replicates_until_its_record_expires(in_world):
-    @partial(in_world, names=NAMES[:2], is_upgraded=False)
+    @partial(in_world, names=NAMES[:2], is_governed=False)
     async def scenario(world):
         await homes.back_up(world.machines["acme-1"])
         await world.stop("bell-1")

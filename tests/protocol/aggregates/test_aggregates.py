@@ -157,7 +157,7 @@ def test_rules_narrow_silently_and_nothing_else_reaches_the_asker(world):
     assert not world.bell.store.namespaces()
 
 
-def test_a_grant_needs_an_upgraded_log():
+def test_a_grant_needs_an_upgraded_log(old_log):
     world = Private()
     for settings in (grant(), "aggregates = []", '[[tests]]\naction="aggregate"\nexpect="deny"'):
         proposal = world.proposal("acme/x", settings).to_body()

@@ -17,7 +17,7 @@ def restarted(hive, node):
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])
-def test_a_restarted_peer_has_the_state_and_gives_the_same_final_answer(is_upgraded):
+def test_a_restarted_peer_has_the_state_and_gives_the_same_final_answer(is_upgraded, old_log):
     hive = upgraded(Governed(voters=1)) if is_upgraded else Governed(voters=1)
     voter, writer, reader = hive.nodes
     hive.write(writer, "on time")

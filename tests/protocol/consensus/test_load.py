@@ -7,13 +7,11 @@ import pytest
 from hive.protocol.certified_log.anchors.index import ANCHOR
 from hive.protocol.certified_log.anchors.table import REPORT, Report
 from hive.protocol.certified_log.members import Roster
-from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import Authored
 from hive.protocol.consensus.service import Propose, RequestClose
 from hive.protocol.state.past import Past
 from hive.wire.clock import SECOND_US
 from hive.wire.schema import label_of_untrusted
-from hive.wire.version import SCREENING
 from simulations.engine.link_faults import Delay
 from simulations.peers.governance.past import write
 from simulations.peers.governance.policies import enact
@@ -22,11 +20,10 @@ from tests.protocol.consensus.consensus_world import Governed
 NAMESPACE = "acme/notes"
 
 
-def federation(count, *, is_upgraded=True, has_policy=False):
+def federation(count, *, has_policy=False):
     hive = Governed(nodes=count, voters=1, orgs=["acme"], regions=["eu"], shipped_timers=True)
     voter = hive.nodes[0]
-    if is_upgraded:
-        assert hive.ask(voter, Propose(UPGRADE, bytes([SCREENING]))).outcome.ok
+    hive.until(lambda: hive.log(voter).ledger.is_upgraded)
     if has_policy:
         enact(hive.cluster, voter, 'namespace = "acme"\nrefuse_credentials = true\n')
         hive.until(lambda: all(n.machine.core.access.gate.lease_until_us for n in hive.nodes))
@@ -108,9 +105,8 @@ def test_work_for_the_log_does_not_grow_with_the_number_of_writers(small, large)
     assert all(0 < many[each] <= 1.5 * few[each] for each in few), (few, many)
 
 
-@pytest.mark.parametrize("is_upgraded", [True, False])
-def test_a_write_during_a_pause_of_the_voter_is_anchored_once(is_upgraded):
-    hive = federation(4, is_upgraded=is_upgraded)
+def test_a_write_during_a_pause_of_the_voter_is_anchored_once():
+    hive = federation(4)
     voter, writer, *_ = hive.nodes
     index = hive.log(voter).index
     pause(hive, voter, 25)

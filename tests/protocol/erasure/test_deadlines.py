@@ -36,7 +36,7 @@ def test_expiry_times_survive_a_restart_and_follow_the_current_version(tmp_path,
     """Threat (malicious author): Erasing earlier versions by an update that expires.
     Defence: Holders require the right to forget them.
     """
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home, ids = Home(tmp_path / "home"), {}
 
     async def write():

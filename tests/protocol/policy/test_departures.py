@@ -61,7 +61,7 @@ def expel_bell(world):
         )
 
 
-def test_pending_actions_stop_waiting_for_a_departed_organisation(world):
+def test_pending_actions_stop_waiting_for_a_departed_organisation(old_log, world):
     for name, approvers in (("acme/both", '"acme", "bell"'), ("acme/bells", '"bell"')):
         world.enact(name, APPROVERS.format(approvers))
     shared = world.propose("commons/x")
@@ -119,7 +119,6 @@ def test_only_the_owners_approval_empowers_a_forget_of_a_departed_organisation(w
         author=agent.identity,
         writes=(held.ref,),
     )
-    upgrade(world)
     assert "still a member" in world.submit(world.us, PROPOSE, proposal.to_body())
     world.answer(world.bell, world.ask(world.bell, AwaitDepartureErasure()))
     assert world.bell.store.has(ours[0])

@@ -99,7 +99,7 @@ def test_no_later_policy_and_no_loss_of_the_log_undoes_it(world):
     assert not policies.is_retired(KEPT)
 
 
-def test_it_needs_the_upgrade_and_spares_top_level_namespaces(world):
+def test_it_needs_the_upgrade_and_spares_top_level_namespaces(old_log, world):
     assert "upgraded" in world.submit(world.eu, PROPOSE, world.proposal(OLD, RETIRED).to_body())
     with pytest.raises(PolicyError, match="line 2: commons is a top-level"):
         parse(f'namespace = "commons"\n{RETIRED}')

@@ -8,7 +8,6 @@ from hive.protocol.seals.head_collection import CollectHeads
 from hive.trust.envelope import page_envelopes, sign_record
 from hive.trust.seals.paged_seals import paged, root_of
 from hive.wire.clock import SECOND_US
-from hive.wire.version import NEW_FORMATS
 from tests.protocol.seals.helpers import SEALED, Scene, draft, others
 from tests.support.protocol.peer_federation import key
 from tests.support.protocol.peer_world import three
@@ -61,7 +60,6 @@ def test_heads_are_collected_range_by_range(monkeypatch):
         return [] if is_data else deliver(event, now)
 
     monkeypatch.setattr(asker.peer, "handle", without_replication)
-    asker.peer.core.formats.raise_to(NEW_FORMATS)
     subject = writer.peer.core.own.inception
     request = world.ask(asker, CollectHeads(subject, False, 10 * SECOND_US))
     world.run_until(lambda: request in asker.answers, 60)

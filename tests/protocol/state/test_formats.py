@@ -1,12 +1,11 @@
-from hive.protocol.state.formats import NEW_FORMATS, Formats
+from hive.protocol.state.formats import Formats
+from hive.wire.version import OWN
 
 
-def test_only_an_upgrade_to_the_new_formats_raises_the_floor_and_it_never_falls():
+def test_the_floor_starts_at_that_of_the_release_and_never_falls():
     formats = Formats()
-    formats.raise_to(NEW_FORMATS - 1)
-    assert formats == Formats()
-    assert not formats.is_upgraded
-    formats.raise_to(NEW_FORMATS + 1)
-    formats.raise_to(NEW_FORMATS)
-    assert formats.is_upgraded
-    assert formats.versions.floor == NEW_FORMATS + 1
+    formats.raise_to(OWN.floor - 1)
+    assert formats.versions == OWN
+    formats.raise_to(OWN.floor + 1)
+    formats.raise_to(OWN.floor)
+    assert formats.versions.floor == OWN.floor + 1

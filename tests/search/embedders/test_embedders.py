@@ -16,7 +16,7 @@ DOCTOR, CAR = "The doctor comes on Monday", "The car is in the garage"
 
 @pytest.fixture
 def home(tmp_path):
-    return Home(initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True).path)
+    return Home(initialise(tmp_path / "home", listen="127.0.0.1:0").path)
 
 
 @pytest.fixture(params=["embedded", pytest.param("postgres", marks=pytest.mark.slow)])

@@ -36,7 +36,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.skipif(not CHROMIUM, reason="chromiu
 @pytest.fixture(scope="module")
 def federation(tmp_path_factory):
     federation = Federation(tmp_path_factory.mktemp("dashboard"))
-    federation.found(upgraded=True)
+    federation.found()
     try:
         federation.start(federation.enrol_first_nodes())
         yield federation
@@ -331,7 +331,7 @@ def test_a_narrow_dark_screen_does_not_scroll_sideways(page):
 
 def test_an_empty_laptop_from_sign_in_to_shutdown(tab, tmp_path):
     laptop = Laptop(tmp_path / "home")
-    laptop.ask("init", "--upgraded", "--listen", free_addresses(1)[0])
+    laptop.ask("init", "--listen", free_addresses(1)[0])
     try:
         url = laptop.ask("dashboard")["url"]
         tab.goto(url.partition("#")[0])

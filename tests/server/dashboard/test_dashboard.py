@@ -20,7 +20,7 @@ from tests.support.cli.shell import Laptop
 def laptop(tmp_path_factory):
     """A node that `hive dashboard` had to start."""
     laptop = Laptop(tmp_path_factory.mktemp("dashboard") / "home")
-    laptop.ask("init", "--upgraded", "--listen", free_addresses(1)[0])
+    laptop.ask("init", "--listen", free_addresses(1)[0])
     with connect(laptop.home) as embedded, pytest.raises(StateError, match="running node"):
         embedded.call("dashboard_open")
     assert laptop.ask("dashboard", "--close") == {"closed": False}

@@ -62,7 +62,7 @@ def test_hive_up_serves_https_reloads_and_stops_with_a_connection_open(tmp_path,
         with connect(url, token=token, ca_file=certificate) as client:
             return client.capabilities()["agent"] == "me"
 
-    initialise(tmp_path, listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path, listen="127.0.0.1:0")
     write_certificate(tmp_path / "http.pem")
     monkeypatch.setenv("HIVE_HTTP_CERT_FILE", "http.pem")
     monkeypatch.setenv("HIVE_HOME", str(tmp_path))

@@ -12,9 +12,9 @@ from hive.trust.verification.state import TrustConfig, TrustState
 from simulations.peers.faults.swarm import LONG_US
 from simulations.peers.world.federation import START_US
 from simulations.peers.world.workload import Revoke
-from simulations.sweeps.scenario import load, names, parse, require_effect, with_settings
+from simulations.sweeps.scenario import load, parse, require_effect
 from simulations.sweeps.shapes import histograms, shape_of
-from simulations.sweeps.trial import Trial, case_of, parse_case, run
+from simulations.sweeps.trial import Trial, case_of, parse_case
 from tests.support.simulations.tiny_world import TINY
 
 
@@ -52,19 +52,13 @@ def test_every_record_of_a_large_federation_is_valid(node_count, org_count):
     assert world.federation.orgs["org-0"].record.record.node_quota >= node_count // org_count
 
 
-def test_every_peer_scenario_uses_the_current_formats_in_most_seeds():
-    for scenario in map(load, names()):
-        assert min(scenario.world.upgraded_percent, scenario.governance.pruned_percent) > 50
-    outcomes = [run(case_of(parse(TINY, "tiny"), seed)) for seed in range(12)]
-    assert 6 < sum("current formats" in each.sometimes for each in outcomes) < 12
-
-
-def test_a_case_that_names_no_formats_keeps_the_old_ones():
-    case = case_of(with_settings(parse(TINY, "tiny"), {"upgraded_percent": "100"}), 0)
+def test_a_stored_case_that_names_its_formats_opens():
+    case = case_of(parse(TINY, "tiny"), 0)
     saved = json.loads(case.to_json())
-    assert "current formats" in run(parse_case(json.dumps(saved))).sometimes
-    del saved["scenario"]["world"]["upgraded_percent"]
-    assert "current formats" not in run(parse_case(json.dumps(saved))).sometimes
+    saved["scenario"]["world"]["upgraded_percent"] = 75
+    saved["scenario"]["governance"] = {"pruned_percent": 75}
+    saved["scenario"]["occurs"] = ["current formats"]
+    assert parse_case(json.dumps(saved)) == case
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,7 @@ WAITING = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
 
 
 def make_node(folder, url):
-    home = Home(initialise(folder / "home", listen="127.0.0.1:0", upgraded=True).path)
+    home = Home(initialise(folder / "home", listen="127.0.0.1:0").path)
     config.write(home.config_file, home.settings(postgres_url=url, postgres_zone="zone-2"))
     return Laptop(home.path)
 

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.slow
 
 
 def test_a_hidden_body_leaves_the_copy_and_returns_if_its_forget_is_invalid(tmp_path, postgres_url):
-    home = Home(initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True).path)
+    home = Home(initialise(tmp_path / "home", listen="127.0.0.1:0").path)
     config.write(home.config_file, home.settings(postgres_url=postgres_url))
 
     def copied():

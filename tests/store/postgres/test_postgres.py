@@ -33,7 +33,7 @@ def configure(home, **settings):
 
 @pytest.fixture
 def home(tmp_path, postgres_url, postgres_server):
-    made = Home(initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True).path)
+    made = Home(initialise(tmp_path / "home", listen="127.0.0.1:0").path)
     yield configure(made, postgres_url=postgres_url, postgres_zone="zone-2")
     postgres_server.start()
 
@@ -223,7 +223,7 @@ def test_only_the_owner_changes_the_database(home, postgres_url, tmp_path):
     hive.ask("remember", "old")
     copy = Laptop(shutil.copytree(home.path, tmp_path / "copy"))
     hive.ask("remember", "new")
-    other = Home(initialise(tmp_path / "other", listen="127.0.0.1:0", upgraded=True).path)
+    other = Home(initialise(tmp_path / "other", listen="127.0.0.1:0").path)
     stranger = Laptop(configure(other, postgres_url=postgres_url).path)
     assert "this organisation" in stranger.type("postgres", "restore").stderr
     assert "another node" in copy.type("postgres", "sync").stderr

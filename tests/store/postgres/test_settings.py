@@ -8,7 +8,7 @@ from hive.node.home import initialise
 
 
 def test_a_full_embedded_index_points_to_postgres_and_loses_nothing(tmp_path, monkeypatch):
-    home = initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True).path
+    home = initialise(tmp_path / "home", listen="127.0.0.1:0").path
     monkeypatch.setenv("HIVE_SEARCH_MEMORY_MIB_MAX", "1")
     with connect(home) as client:
         first = client.call("remember", text="first version")["id"]

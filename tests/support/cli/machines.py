@@ -90,7 +90,7 @@ class Machines:
         raise AssertionError(done.stdout + done.stderr)
 
     def found(self, home, org, *, has_policy=True):
-        self.ask(home, "init", "--org", org, "--name", home, "--upgraded", *_started())
+        self.ask(home, "init", "--org", org, "--name", home, *_started())
         if not has_policy:
             return
         policy = self.folder / "commons.toml"

@@ -9,7 +9,7 @@ from hive.node.hosts.projects import Projects
 from hive.node.hosts.repositories import repository_of
 from tests.support.cli.shell import Laptop
 from tests.support.hosts.repositories import repository
-from tests.support.hosts.team import PAIR, WITH_DESK, Clone, upgrade
+from tests.support.hosts.team import PAIR, WITH_DESK, Clone
 from tests.support.node.server_world import serving
 
 
@@ -81,8 +81,6 @@ def team(in_world):
         async def with_clones(world):
             await scenario(world, *(Clone(world, node) for node in nodes))
 
-        in_world(
-            with_clones, names=WITH_DESK if has_desk else PAIR, is_upgraded=False, setup=upgrade
-        )
+        in_world(with_clones, names=WITH_DESK if has_desk else PAIR, is_governed=False)
 
     return run

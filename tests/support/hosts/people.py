@@ -40,7 +40,7 @@ class Person(Laptop):
     def __init__(self, folder):
         super().__init__(folder / ".hive")
         self.name, (self.address,) = folder.name, free_addresses(1)
-        initialise(self.home, listen="127.0.0.1:0", upgraded=True)
+        initialise(self.home, listen="127.0.0.1:0")
         config.amend(self.home / "config.toml", outbox=True)
         self.ask("up", "--detach")
         self.call("agent_issue", name="codex")

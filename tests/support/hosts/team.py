@@ -115,8 +115,3 @@ async def come_to_rest(world):
     await world.settle()
     await world.advance(12)
     await world.settle()
-
-
-async def upgrade(world):
-    """Laptops have the current formats, and no governance log."""
-    await world.call("acme-1", "upgrade")

@@ -31,7 +31,7 @@ def findings(home: Home) -> dict[str, dict[str, Any]]:
 
 def founded(folder: Path, name: str = "a") -> Home:
     home = Home(folder / name)
-    ask(home, "init", "--upgraded", "--org", "acme", "--name", name, "--listen", address())
+    ask(home, "init", "--org", "acme", "--name", name, "--listen", address())
     return home
 
 

@@ -149,8 +149,6 @@ def found(
     orgs: tuple[str, ...] = ORGS,
     threshold: int = 2,
     node_quota: int = 64,
-    *,
-    upgraded: bool = True,
 ) -> Realm:
     """A federation of these organisations with an m-of-n root."""
     now_ms = clocks.read().wall_us // 1_000
@@ -175,7 +173,7 @@ def found(
         cards, name="test", threshold=needed, now_ms=now_ms, freshness_threshold=needed
     )
     realm = Realm(folder)
-    realm.file.write_bytes(complete_founding(proposal, rings, now_ms, upgraded=upgraded))
+    realm.file.write_bytes(complete_founding(proposal, rings, now_ms))
     return realm
 
 

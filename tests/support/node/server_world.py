@@ -75,7 +75,7 @@ def http_client(url, token):
 @contextmanager
 def serving(path, address="127.0.0.1:0", **settings):
     if not Home(path).exists:
-        initialise(path, listen="127.0.0.1:0", upgraded=True)
+        initialise(path, listen="127.0.0.1:0")
 
     @asynccontextmanager
     async def running():

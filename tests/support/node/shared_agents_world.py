@@ -17,12 +17,12 @@ async def promote_second(world):
 
 
 def with_standby(scenario):
-    run_world(0, scenario, setup=promote_second, names=(FIRST, STANDBY), is_upgraded=False)
+    run_world(0, scenario, setup=promote_second, names=(FIRST, STANDBY), is_governed=False)
 
 
 def with_outsiders(scenario):
     names = FIRST, STANDBY, ORDINARY, PARTNER
-    run_world(0, scenario, setup=promote_second, names=names, is_upgraded=False)
+    run_world(0, scenario, setup=promote_second, names=names, is_governed=False)
 
 
 async def issue(world, node, name, custody="keyring"):

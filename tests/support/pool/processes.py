@@ -49,7 +49,7 @@ class RealPool:
     def start(self):
         for name, listen in zip(NAMES, free_addresses(3), strict=True):
             if name == "n1":
-                self.hive(name, f"init --org home --name n1 --listen {listen} --upgraded")
+                self.hive(name, f"init --org home --name n1 --listen {listen}")
             else:
                 invite = self.hive("n1", f"invite {name} --standby")
                 self.hive(name, f"join {invite} --listen {listen}")

@@ -59,7 +59,7 @@ def test_doctor_reports_an_expiring_org_and_root(tmp_path: Path, skew: Skew) -> 
 
 
 def test_a_laptop_that_cannot_renew_its_root_says_why(tmp_path: Path, skew: Skew) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     home = Home(tmp_path / "home")
     (home.keys / ".root.key.new").mkdir()  # where the next key would be written
 

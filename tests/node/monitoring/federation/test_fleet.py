@@ -19,12 +19,12 @@ async def absent(world, node):
     return [each["name"] for each in (await world.call(node, "peers"))["absent"]]
 
 
-@pytest.mark.parametrize("is_upgraded", [True, False])
-def test_a_lost_node_is_named_after_a_restart_until_it_is_retired(in_world, is_upgraded):
-    @partial(in_world, is_upgraded=is_upgraded)
+@pytest.mark.parametrize("is_governed", [True, False])
+def test_a_lost_node_is_named_after_a_restart_until_it_is_retired(in_world, is_governed):
+    @partial(in_world, is_governed=is_governed)
     async def _(world):
         assert await absent(world, "acme-1") == []
-        if not is_upgraded:  # without a log, a partner stores only the records of writers
+        if not is_governed:  # without a log, a partner stores only the records of writers
             await world.call("acme-2", "remember", text="Hello", namespace="commons")
             await world.settle()
         for name in world.names:

@@ -14,7 +14,7 @@ ACME = "acme-1"
 BELL = "bell-1"
 
 
-@remedy_of(Code.DISPUTED_FORGET, names=(ACME, BELL), is_upgraded=False)
+@remedy_of(Code.DISPUTED_FORGET, names=(ACME, BELL), is_governed=False)
 async def test_the_owner_forgets_a_memory_that_a_partner_erased_under_protocol_4(world):
     memory = await world.call(ACME, "remember", text="Pump seven leaks", namespace="commons")
     target = bytes.fromhex(memory["id"])

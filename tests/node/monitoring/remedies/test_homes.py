@@ -50,7 +50,7 @@ def test_a_damaged_entry_is_fetched_from_a_peer(nodes):  # noqa: F811
 
 @pytest.mark.remedy(Code.ERASURE_FAILED)
 def test_an_erasure_is_repeated_on_a_freed_disk(nodes, monkeypatch):  # noqa: F811
-    nodes.ask("acme", f"init --upgraded --listen {address()}")
+    nodes.ask("acme", f"init --listen {address()}")
     config.amend(Home(Path("acme")).config_file, erase_within_s=1)
     nodes.up("acme")
     id = nodes.ask("acme", "remember 'Pump seven leaks'")["id"]

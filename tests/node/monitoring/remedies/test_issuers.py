@@ -33,7 +33,7 @@ async def test_an_offline_key_renews_the_issuer_now_and_in_advance(world):
     await remedy.clears()
 
 
-@remedy_of(Code.ISSUER_UNREACHABLE, names=(ACME, WRITER), is_upgraded=False)
+@remedy_of(Code.ISSUER_UNREACHABLE, names=(ACME, WRITER), is_governed=False)
 async def test_a_writer_replaces_its_lost_issuer(world):
     await world.remove(ACME)
     remedy = await Remedy.of(world, WRITER, Code.ISSUER_UNREACHABLE)

@@ -92,7 +92,7 @@ async def test_a_standby_takes_its_lost_issuer_key_from_the_founders_keyring(wor
 
 
 @remedy_of(
-    Code.TOKEN_REVOCATIONS_BLOCKED, names=(FIRST, STANDBY), setup=promote_second, is_upgraded=False
+    Code.TOKEN_REVOCATIONS_BLOCKED, names=(FIRST, STANDBY), setup=promote_second, is_governed=False
 )
 async def test_a_standby_that_gets_no_revocations_is_invited_again(world):
     token = await issue(world, FIRST, "bot")

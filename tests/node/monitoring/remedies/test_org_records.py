@@ -69,7 +69,7 @@ async def test_an_offline_organisation_key_issues_a_granted_right(world):
     assert (await type_command(world, BELL, line)).exit_code == 0
 
 
-@remedy_of(Code.VOID_RECORD, names=(ACME, BELL, CORA), is_upgraded=False)
+@remedy_of(Code.VOID_RECORD, names=(ACME, BELL, CORA), is_governed=False)
 async def test_the_root_holders_repeat_a_void_grant(world):
     await share_the_root(world, threshold=1)
     for node in (BELL, CORA):

@@ -6,10 +6,10 @@ from pathlib import Path
 from hive.node.hosts.repositories import repository_of
 from hive.node.reporting.findings import Code
 from tests.support.hosts.repositories import repository
-from tests.support.hosts.team import PAIR, Clone, come_to_rest, upgrade
+from tests.support.hosts.team import PAIR, Clone, come_to_rest
 from tests.support.node.remedies import Remedy, remedy_of
 
-on_two_laptops = remedy_of(Code.SHARING_PAUSED, names=PAIR, is_upgraded=False, setup=upgrade)
+on_two_laptops = remedy_of(Code.SHARING_PAUSED, names=PAIR, is_governed=False)
 
 
 async def restore_a_sharing_laptop(world):

@@ -328,7 +328,7 @@ def test_a_memory_forgotten_before_its_commit_leaves_the_index(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A memory and its forget are queued together, and the indexer runs between their commits."""
-    initialise(tmp_path / "one", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "one", listen="127.0.0.1:0")
     shutil.copytree(tmp_path / "one", tmp_path / "two")
     brought: list[str] = []
     held: list[Any] = []
@@ -373,7 +373,7 @@ def forgets(writes: Iterable[object]) -> bool:
 
 
 def test_a_query_scores_the_same_in_nfc_and_nfd(tmp_path: Path) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
         hive.remember("The café opens at nine")
         hive.remember("The library opens at ten")
@@ -387,7 +387,7 @@ def test_keys_store_and_index_are_private_in_an_existing_public_folder(tmp_path:
     home = Home(tmp_path / "srv")
     home.path.mkdir()
     home.path.chmod(0o755)
-    initialise(home.path, listen="127.0.0.1:0", upgraded=True)
+    initialise(home.path, listen="127.0.0.1:0")
     with connect(home.path) as hive:
         hive.remember("the walrus sleeps")
         hive.recall("walrus")

@@ -58,7 +58,7 @@ async def _fill(a: Living, b: Living) -> dict[str, str]:
 
 def make_pair(folder: Path) -> Pair:
     a, b, ids = Home(folder / "a"), Home(folder / "b"), {}
-    initialise(a.path, name="a", org_name="acme", listen=address(), upgraded=True)
+    initialise(a.path, name="a", org_name="acme", listen=address())
 
     async def main() -> None:
         async with living(a) as first:

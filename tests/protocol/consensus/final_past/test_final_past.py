@@ -12,7 +12,7 @@ from hive.protocol.certified_log.anchors.index import (
 )
 from hive.protocol.certified_log.charter import ENABLE
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.consensus.final_past import unanchored
+from hive.protocol.consensus.final_past import anchoring, unanchored
 from hive.protocol.consensus.service import Propose, RequestClose
 from hive.protocol.state.past import Past
 from hive.trust.records import chain_digest
@@ -105,7 +105,7 @@ def test_an_anchor_for_missing_deltas_blocks_finality_until_their_author_is_revo
 
 def test_anchoring_works_in_pages_and_then_checks_only_logs_that_changed(monkeypatch):
     monkeypatch.setattr(unanchored, "CHECK_COUNT_MAX", 4)
-    monkeypatch.setattr(unanchored, "ANCHOR_COUNT_MAX", 3)
+    monkeypatch.setattr(anchoring, "NEW_HEAD_COUNT_MAX", 3)
     hive = Governed(nodes=2, voters=0)
     leader, writer = hive.nodes
     for number in range(14):

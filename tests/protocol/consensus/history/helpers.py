@@ -6,6 +6,7 @@ from hive.wire.version import NEW_FORMATS
 
 
 def upgraded(hive):
+    """Switches an old log, and waits until the frontier has moved under the current formats."""
     assert hive.ask(hive.nodes[0], Propose(UPGRADE, bytes([NEW_FORMATS]))).outcome.ok
     hive.until(lambda: all(hive.anchoring(n).roots.table.has_closed for n in hive.nodes))
     return hive

@@ -18,7 +18,7 @@ def stored(hive, node, kind):
     return [n for n in numbers if node.store.meta(f"governance/{kind}/{n}")]
 
 
-def test_final_answers_survive_the_upgrade_pruning_and_a_restart():
+def test_final_answers_survive_the_upgrade_pruning_and_a_restart(old_log):
     hive = Governed(voters=1)
     voter, writer, reader = hive.nodes
     hive.write(writer, "before the upgrade")

@@ -49,7 +49,7 @@ def test_a_flood_that_is_refused_is_no_flood(
 ) -> None:
     monkeypatch.setattr(flood, "COMMONS", "no namespace/")
     home = tmp_path / "home"
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     cores = frozenset(os.sched_getaffinity(0))
     with running(home), connect(home) as client:
         flooding = flood._flooding(client, cores)
@@ -67,6 +67,6 @@ def test_a_node_that_did_not_start_or_ended_is_no_node_at_rest(tmp_path: Path) -
     home = tmp_path / "home"
     with pytest.raises(StateError, match="did not start"), running(home):
         """Nothing is there."""
-    initialise(home, listen="127.0.0.1:0", upgraded=True)
+    initialise(home, listen="127.0.0.1:0")
     with pytest.raises(StateError, match="exited during the benchmark"), running(home) as pid:
         kill(pid)

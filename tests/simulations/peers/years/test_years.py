@@ -82,7 +82,6 @@ def test_the_report_plots_the_recorded_decade(tmp_path):
         ("memories", "0", "memories must be positive"),
         ("nodes", "5", "neither voters nor issuers"),
         ("faults.crash", "1", "cannot be combined with faults"),
-        ("pruned_percent", "50", "need the upgraded formats"),
     ],
 )
 def test_impossible_settings_are_refused(key, value, said):
