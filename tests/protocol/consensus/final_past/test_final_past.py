@@ -81,7 +81,7 @@ def test_writes_from_before_governance_was_enabled_count_as_on_time_and_stay_pri
     assert log.index == index, "an idle log does not grow"
 
 
-def test_an_anchor_for_missing_deltas_blocks_finality_until_their_author_is_revoked():
+def test_an_anchor_for_missing_deltas_blocks_finality_until_their_author_is_revoked(old_log):
     hive = Governed(nodes=2, voters=1)
     reader, writer = hive.nodes
     agent, node = writer.identity.agents[0], writer.identity.record
@@ -122,7 +122,7 @@ def test_anchoring_works_in_pages_and_then_checks_only_logs_that_changed(monkeyp
     assert hive.past(leader, at_ms) == Past(True)
 
 
-def test_foreign_anchors_are_indexed_only_once_the_namespace_may_be_held(monkeypatch):
+def test_foreign_anchors_are_indexed_only_once_the_namespace_may_be_held(old_log, monkeypatch):
     hive = Governed(nodes=2, voters=1)
     acme, bell = hive.nodes
     hive.write(bell, "private", "bell/plans")
