@@ -222,3 +222,10 @@ def extra_hint(extra: str) -> str:
         f"in a clone of hive, run `pip install '.[{extra}]'`, or "
         f"`uv tool install --reinstall '.[{extra}]'` if uv installed hive"
     )
+
+
+def innermost(error: BaseException) -> BaseException:
+    """Unwraps nested exception groups that hold a single error."""
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    return error

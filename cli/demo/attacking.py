@@ -13,6 +13,7 @@ from typing import Final
 
 import trio
 
+from hive.errors import innermost
 from hive.federation.cards import ISSUER_KEY, make_card
 from hive.federation.ceremony import combine_ceremony, propose_founding, sign_ceremony
 from hive.federation.file import Founded, issuer_for, read_federation
@@ -59,14 +60,7 @@ def play(stage: Stage, federation: Federation) -> None:
     try:
         trio.run(partial(_attack, stage, federation))
     except BaseExceptionGroup as group:
-        raise _innermost(group) from None
-
-
-def _innermost(error: BaseException) -> BaseException:
-    """Unwraps nested exception groups that hold a single error."""
-    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
-        error = error.exceptions[0]
-    return error
+        raise innermost(group) from None
 
 
 async def _attack(stage: Stage, federation: Federation) -> None:

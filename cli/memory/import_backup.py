@@ -9,7 +9,7 @@ from pathlib import Path
 
 import trio
 
-from hive.errors import HiveError, StateError
+from hive.errors import StateError, innermost
 from hive.memory.deltas.delta import Kind
 from hive.moving import from_backup
 from hive.moving.from_backup import BackupImport, Imported
@@ -63,16 +63,9 @@ def import_backup(
             done = trio.run(
                 from_backup.import_backup, home, passphrase, request, partial(bar, "importing")
             )
-        except* HiveError as errors:
-            raise _first(errors) from None
+        except BaseExceptionGroup as group:
+            raise innermost(group) from None
     _show(session, done, is_dry_run)
-
-
-def _first(error: BaseException) -> BaseException:
-    """Unwraps the error of a node's task."""
-    while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]
-    return error
 
 
 def _show(session: Session, done: Imported, is_dry_run: bool) -> None:

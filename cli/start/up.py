@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from hive.errors import HiveError
+from hive.errors import HiveError, innermost
 
 from ..common import builds
 from ..common.builds import PID_FILE as PID_FILE
@@ -175,7 +175,7 @@ def run(
         with announce_node(session.home):
             trio.run(partial(node_up, home, settings, passphrase, control=servers, ready=ready))
     except (BaseExceptionGroup, HiveError) as raised:
-        error = _innermost(raised)
+        error = innermost(raised)
         if isinstance(error, StoreInUse) and home.socket.exists():
             error = StoreInUse(str(error), hint=_RUNNING_HINT)
         if ready_fd is not None and not is_told and isinstance(error, HiveError):
@@ -231,10 +231,3 @@ def _tell(descriptor: int, found: dict[str, Any]) -> None:
     # A hook that started the node may have given up waiting for it.
     with suppress(BrokenPipeError), os.fdopen(descriptor, "w", encoding="utf-8") as file:
         json.dump(found, file)
-
-
-def _innermost(error: BaseException) -> BaseException:
-    """Unwraps nested exception groups that hold a single error."""
-    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
-        error = error.exceptions[0]
-    return error

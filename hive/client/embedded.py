@@ -15,6 +15,7 @@ from hive.api.service import Api
 from hive.client.faults import closed, closed_early
 from hive.client.requests import AS_OPERATOR, Credentials, with_plain_times
 from hive.custody.passphrase import Passphrase
+from hive.errors import innermost
 from hive.memory.stored_text import plain
 from hive.node.config import NodeConfig
 from hive.node.home import Home
@@ -106,11 +107,4 @@ class Embedded:
         self._thread.join()
         atexit.unregister(self.close)  # not before: somebody may interrupt the wait
         if self._failure is not None:
-            raise _innermost(self._failure)
-
-
-def _innermost(error: BaseException) -> BaseException:
-    """The one error inside groups that hold nothing else."""
-    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
-        error = error.exceptions[0]
-    return error
+            raise innermost(self._failure)
