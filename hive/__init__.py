@@ -4,11 +4,9 @@
 one part of hive does not import the rest.
 """
 
-import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
-from hive.compat.finder import MovedFinder
 from hive.errors import (
     BudgetSpent,
     ConfigError,
@@ -74,8 +72,6 @@ _LAZY: Final = {
     "connect": "hive.client.client",
     "initialise": "hive.node.home",
 }
-
-sys.meta_path.insert(0, MovedFinder())
 
 
 def __getattr__(name: str) -> Any:

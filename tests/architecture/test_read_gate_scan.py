@@ -52,7 +52,7 @@ EXEMPTIONS = {
             "hive/protocol/ingress/",
         ),
         *("hive/protocol/persistence/", "hive/protocol/erasure/deadlines.py"),
-        *("hive/node/presentation/memory_cache.py", "hive/compat/"),
+        "hive/node/presentation/memory_cache.py",
     ],
     "It builds an index. Queries leave out the hidden ids, and the gate checks their answers.": [
         *("hive/graph/", "hive/search/entries.py", "hive/privacy/table.py"),

@@ -12,11 +12,9 @@ import lmdb
 import pytest
 
 from hive import connect
-from hive.compat.search.fulltext import FullTextIndex
 from hive.errors import StoreError
 from hive.node.home import Home, initialise
 from hive.protocol.ports import PutMeta
-from hive.search.index import FullTextConfig
 from hive.store.errors import fault_of
 from hive.store.lmdb import store
 from tests.support.cli.shell import Laptop, typed
@@ -149,14 +147,6 @@ with ThreadPoolExecutor(4) as pool:
     print(msgpack.Packer.__module__, [*pool.map(encode, values)] == [*map(msgpack.packb, values)])
 """
     assert python(code, MSGPACK_PUREPYTHON="1") == "msgpack.fallback True\n"
-
-
-def test_the_smallest_writer_budget_works_with_tantivy(tmp_path):
-    index = FullTextIndex(tmp_path, FullTextConfig(writer_bytes=3_000_000))
-    index.add([(1, "n", [7])])
-    index.commit()
-    assert index.last_row() == 1
-    index.close()
 
 
 def test_every_spelling_of_a_home_has_the_same_socket(tmp_path):

@@ -5,7 +5,6 @@ import pytest
 from hive.graph.query import results
 from hive.graph.query.paging import Pager, Query
 from hive.graph.query.view import View
-from hive.graph.query.walks import Graph
 from tests.graph.graph_oracle import feed
 from tests.graph.helpers import (
     COMMONS,
@@ -121,18 +120,3 @@ def test_a_walk_does_not_continue_over_an_ended_or_unreadable_link(index):
     feed(index, [fact(f"{name}|r|beyond {name}") for name in "BCD"])
     page = Pager().page(index, COMMONS, around("A", 2, "out"), 100, None)
     assert [link["object"] for link in page.items] == ["D", "beyond D"]
-
-
-def test_the_released_walks_still_give_links(index):
-    feed(index, [fact("Hub|r|Spoke", at_ms=1), fact("Spoke|s|Rim", at_ms=2)])
-    graph = Graph(View(index, COMMONS))
-    walked = [(link.object, distance) for link, distance in graph.traverse("Hub", 2, "out")]
-    assert walked == [("Spoke", 1), ("Rim", 2)]
-    assert [link.relation for link in graph.timeline("Spoke", "both")] == ["r", "s"]
-    (path,) = graph.paths("Hub", "Rim", 2, "out")
-    assert [link.relation for link in path] == ["r", "s"]
-    (link,) = graph.view.links_at("subject", "Hub", None, by_validity=True)
-    assert link.object == "Spoke"
-    feed(index, [fact("Hub|r|Other", at_ms=3)])
-    (found,) = Graph(View(index, COMMONS)).contradictions("Hub")
-    assert [link.object for link in found.links] == ["Spoke", "Other"]

@@ -4,7 +4,6 @@ import hashlib
 
 import pytest
 
-from hive.compat.search.ranking import fair_page
 from hive.memory.queries.filters import RecallFilter
 from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.embedders.static import StaticEmbedder
@@ -49,14 +48,11 @@ class Memories:
 
     def scored(self, text, is_keyword=False, **filter):
         query = Query(text, ("n",), 10, False, RecallFilter(**filter), is_keyword)
-        hits = fair_page(self.index.query(query)[0], 10)
+        hits = self.index.query(query)[0][:10]
         return [(self.texts[hit.delta_id], hit.score) for hit in hits]
 
     def find(self, text, **options):
         return [found for found, _ in self.scored(text, **options)]
-
-    def versions(self, text):
-        return [self.texts[id] for id in self.index.versions(self.rows[text])]
 
 
 ON_POSTGRES = [pytest.param(name, marks=pytest.mark.slow) for name in ("postgres", "shortlisted")]

@@ -16,10 +16,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from cli.main import main
-from hive.compat.core.functions import items_of_all
 from hive.errors import ConfigError, StateError, StoreError
 from hive.importers.earlier import Marks
-from hive.importers.files import items_of
+from hive.importers.files import items_of, read_all
 from hive.importers.model import destination
 from tests.cli.memory.helpers import NOTES
 from tests.support.importers.marks import ask, take
@@ -183,7 +182,7 @@ def test_all_invalid_files_are_reported_together(tmp_path: Path) -> None:
     for path in bad:
         path.write_bytes(b"\xff")
     with pytest.raises(ConfigError) as caught:
-        items_of_all({path: path.name for path in (good, *bad)})
+        read_all({path: path.name for path in (good, *bad)}, returns_unknown=True)
     told = str(caught.value).splitlines()
     assert ("1.txt:1 is not UTF-8" in told[0], len(told)) == (True, 51)
     assert told[-1] == "and 3 more files"

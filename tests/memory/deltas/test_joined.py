@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hive.compat.core.functions import parse_run_untrusted
 from hive.errors import MalformedFrame
 from hive.memory.deltas.authoring import Draft, Pen, compose, sign_off
 from hive.memory.deltas.bodies import ForgetBody, MemoryBody
@@ -29,6 +28,7 @@ from hive.wire import merkle
 from hive.wire.clock import Hlc
 from hive.wire.codec import encode
 from hive.wire.ids import FederationId, Inception, RecordId, digest
+from tests.support.protocol.runs import parse_run_untrusted
 
 GOLDEN = Path(__file__).parents[1].joinpath("golden_runs.txt")
 KEY = Ed25519Key(bytes(range(32)))

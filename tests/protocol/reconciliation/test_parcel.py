@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hive.compat.core.functions import parse_run_untrusted
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.run import joined
 from hive.protocol.reconciliation.parcel import Parcel
 from hive.protocol.settings.reconciliation import ReconciliationConfig
 from simulations.benchmarks.fixtures.federation import DeltaWriter, staffed
+from tests.support.protocol.runs import parse_run_untrusted
 
 
 def written(agent: str, count: int, together: int = 64) -> list[Delta]:

@@ -11,7 +11,6 @@ from pathlib import Path
 import lmdb
 import pytest
 
-from hive.compat.core.functions import restored_mark
 from hive.errors import StateError, StoreError
 from hive.memory.deltas.log import State, head_after
 from hive.protocol.limits.quota import QuotaConfig, StorageQuotas
@@ -106,9 +105,7 @@ def test_a_restored_store_matches_the_backup_and_is_marked_as_restored(
     restore(tmp_path / "backup", tmp_path / "again", config=FAST)
     with LmdbStore(tmp_path / "again", FAST) as again:
         assert [held.delta for held in again.rows_after(Row(0), 99)] == deltas
-        mark = again.meta(RESTORED)
-        assert mark is not None
-        assert restored_mark(mark) == (20, deltas[-1].header.hlc)
+        assert again.meta(RESTORED) == encode((20, deltas[-1].header.hlc))
         assert check(again) == ()
 
 

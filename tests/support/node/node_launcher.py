@@ -1,7 +1,7 @@
 """Imports hive once, then forks a node for each line on stdin. Used by `node_processes`.
 
 A line is a JSON object with `home`, `log` and optional conditions: `ahead_ms` (clock error),
-`file_bytes_max` (a full disk), `descriptor_count_max`, `upkeep_s`, `passphrase` (passed through a
+`file_bytes_max` (a full disk), `descriptor_count_max`, `passphrase` (passed through a
 descriptor) and `namespace` (a network namespace). With `join`, the arguments of an enrolment, the
 process only enrols. It prints "ready PID", "failed PID {error}" and "gone PID CODE".
 """
@@ -71,8 +71,6 @@ def be_a_node(wanted: dict[str, Any]) -> None:
     if "descriptor_count_max" in wanted:
         limit = wanted["descriptor_count_max"]
         resource.setrlimit(resource.RLIMIT_NOFILE, (wanted.get("descriptor_count", limit), limit))
-    if "upkeep_s" in wanted:
-        node.CHECK_INTERVAL_S = wanted["upkeep_s"]  # type: ignore[misc]
     if "namespace" in wanted:
         enter(wanted["namespace"])
     if "join" in wanted:

@@ -1,1 +1,0 @@
-"""Released names of the codec, the cryptography and other low layers."""

@@ -1,1 +1,0 @@
-"""Released names of the node, its API, its servers and the importers."""

@@ -1,1 +1,0 @@
-"""Released names of the search indexes and their ranking."""
