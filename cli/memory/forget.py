@@ -18,7 +18,7 @@ from ..common.times import moment
 from .forget_calls import ForgetCalls
 from .forget_report import other_warnings, report
 from .forget_sources import paths_of, report_near_sources
-from .options import acting_agent, filter_options, given, queue_option
+from .options import acting_agent, check_locally_option, filter_options, given, queue_option
 
 UNCONFIRMED = {
     "pending": "forgotten, but still in its files",
@@ -42,6 +42,7 @@ UNCONFIRMED = {
 )
 @click.option("-k", "--key", help="Forget the memory that has this key in --namespace.")
 @click.option("--if-version", type=DELTA_ID, help="Fail unless this is the key's current version.")
+@check_locally_option
 @filter_options
 @click.option("--contains", help="Only memories with this in their text or title, in any case.")
 @click.option(
@@ -60,6 +61,7 @@ def forget(
     dry_run: bool,
     yes: bool,
     status: bool = False,
+    check_locally: bool = False,
     queue: bool | None = None,
     **filters: Any,
 ) -> None:
@@ -97,7 +99,8 @@ def forget(
         if filters:
             raise click.UsageError("--key takes no filter but --namespace and --scope-id")
         place = {"namespace": namespace, "scope_id": scope_id}
-        done = call("forget", key=key, if_version=version, dry_run=dry_run, **place)
+        condition = given({"if_version": version, "check_locally": check_locally})
+        done = call("forget", key=key, dry_run=dry_run, **condition, **place)
     elif ids:
         done = call("forget", ids=list(ids), dry_run=dry_run)
     else:

@@ -138,6 +138,11 @@ def count_option(default: int) -> Callable[[F], F]:
     )
 
 
+check_locally_option = click.option(
+    "--check-locally",
+    is_flag=True,
+    help="Check the condition on this node only, although other nodes may accept it too.",
+)
 queue_option = click.option(
     "--queue/--no-queue",
     default=None,

@@ -19,7 +19,14 @@ from ..common.inputs import (
 )
 from ..common.output import counted, facts
 from ..common.session import Session
-from .options import acting_agent, field_options, given, queue_option, scope_option
+from .options import (
+    acting_agent,
+    check_locally_option,
+    field_options,
+    given,
+    queue_option,
+    scope_option,
+)
 
 _CLEARED: Final[dict[str, dict[str, Any]]] = {
     "tags": {"tags": []},
@@ -56,6 +63,7 @@ _timeout = click.option(
 @click.option("-k", "--key", help="Any string. The memory replaces the one that has this key.")
 @click.option("--if-absent", is_flag=True, help="Fail if the key already has a memory.")
 @click.option("--if-version", type=DELTA_ID, help="Fail unless this is the key's current version.")
+@check_locally_option
 @click.option("--unindexed", is_flag=True, help="Keep it out of recall and search.")
 @click.option("--verbatim", is_flag=True, help="Keep the text exactly, even if it is empty.")
 @field_options
@@ -96,6 +104,7 @@ def remember(session: Session, text: str, **options: Any) -> None:
     "--clear", "cleared", type=click.Choice(list(_CLEARED)), multiple=True, help="Remove a field."
 )
 @click.option("--if-current", is_flag=True, help="Fail if ID is no longer the current version.")
+@check_locally_option
 @queue_option
 def update(session: Session, text: str | None, cleared: tuple[str, ...], **options: Any) -> None:
     """Write a new version of a memory and print its id.

@@ -75,6 +75,7 @@ class BatchOptions(WriteOptions, Dated, total=False):
     """Options of `remember_many`."""
 
     once: bool
+    check_locally: bool
 
 
 class MemoryOptions(WriteOptions, MemoryFields, total=False):
@@ -85,6 +86,7 @@ class MemoryOptions(WriteOptions, MemoryFields, total=False):
     key: str | None
     if_absent: bool
     if_version: str | None
+    check_locally: bool
 
 
 class UpdateOptions(Place, Queueing, MemoryChanges, total=False):
@@ -92,6 +94,7 @@ class UpdateOptions(Place, Queueing, MemoryChanges, total=False):
 
     if_current: bool
     branch: bool
+    check_locally: bool
 
 
 class SearchOptions(Place, ReadOptions, HistoryFilters, total=False):
@@ -178,6 +181,7 @@ class ForgetKeyOptions(ForgetOptions, total=False):
 
     key: str | None
     if_version: str | None
+    check_locally: bool
 
 
 class ForgetMatchingOptions(ForgetOptions, Filters, total=False):

@@ -58,6 +58,9 @@ KeyNamespace = Annotated[str | None, "The namespace of `key`. Default: the agent
 KeyOrg = Annotated[str | None, "The organisation of `key`. Default: the agent's own."]
 IfAbsent = Annotated[bool, "Fail if `key` already has a memory."]
 IfVersion = Annotated[Id | None, "Fail unless this id is the current version of `key`."]
+CheckLocally = Annotated[
+    bool, "Check the condition on this node only, although other nodes may accept it too."
+]
 Offset = Annotated[int, Range(0, 1_000_000), "Results to skip."]
 ScopeId = Annotated[
     str | Annotated[Sequence[str], Range(0, 7)] | None,

@@ -293,6 +293,7 @@ class Call:
         self.repeated: list[DeltaId] = []
         """Writes of an earlier request that this one acknowledges, beside those in its result."""
         self.may_queue = outbox.may_queue
+        self.asks_to_queue = outbox.is_asked
         self.queued: dict[DeltaId, Queued] = {}
         """The writes in the outbox that this call acknowledges."""
         self._outbox = outbox

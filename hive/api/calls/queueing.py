@@ -37,6 +37,8 @@ class OutboxUse(NamedTuple):
     may_queue: bool = False
     shows_all: bool = False
     """The operator sees every agent's queued writes. A new version builds only on its author's."""
+    is_asked: bool = False
+    """The call itself chose the outbox, and not the node's setting."""
 
     @classmethod
     def of(cls, node: Node, operation: Operation, arguments: dict[str, Any]) -> OutboxUse:
@@ -51,7 +53,7 @@ class OutboxUse(NamedTuple):
         may_queue = (node.settings.outbox and not wants_replicas) if queue is None else queue
         may_queue = may_queue and not node.pool  # only this node would have the write
         is_forget = operation.destructive and bool(node.outbox.entries)
-        return cls(may_queue or is_forget, may_queue, is_forget)
+        return cls(may_queue or is_forget, may_queue, is_forget, bool(queue))
 
 
 NO_OUTBOX: Final = OutboxUse()

@@ -14,12 +14,12 @@ from hive.api.calls.drafts import checked_key, refused
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Claim, Warned
 from hive.api.calls.schema import ECHO_MAX, Range
-from hive.errors import Conflict, QuorumNotMet, StateError
+from hive.api.coordination.one_winner import require_one_orderer
+from hive.errors import Conflict, QuorumNotMet
 from hive.node import clocks
 from hive.node.coordination.lost_tables import is_damaged, was_lost_recently
 from hive.node.coordination.requests import Ordering, is_coordinated
 from hive.node.monitoring.writes import with_nodes
-from hive.policy.approvals import policy_of
 from hive.protocol.commands import Declined
 from hive.protocol.coordination.messages import ANY_REVISION, Change, Status, Verb
 from hive.protocol.coordination.service import Ordered
@@ -81,7 +81,7 @@ async def claim_end(call: Call, name: _Name, namespace: Namespace = None) -> Cla
     """End a claim whose fencing number is lost: the caller's, or for the operator any agent's."""
     namespace = call.namespace(namespace)
     await _require_may_write(call, namespace)
-    _require_one_orderer(call, namespace)
+    require_one_orderer(call, namespace)
     for holder, held in await _held(call, namespace, [name]):
         return await _change(call, name, namespace, held["fence"], 0, holder)
     if ended := await _ended_earlier(call, namespace, name):
@@ -167,7 +167,7 @@ async def _change(
     call: Call, name: str, namespace: str, fence: int, ttl_s: int, holder: Inception | None = None
 ) -> Claim:
     await _require_may_write(call, namespace)
-    _require_one_orderer(call, namespace)
+    require_one_orderer(call, namespace)
     ordering = _ordering(call, namespace)
     shown = repr(name[:ECHO_MAX])
     key = ordering.digest("claim", checked_key(name))
@@ -239,45 +239,3 @@ async def _require_may_write(call: Call, namespace: str) -> None:
     await node.driver.progressed.until(is_decided, trio.current_time() + START_WAIT_S)
     if refusal:
         raise refused(Declined(with_nodes(node, refusal, namespace)))
-
-
-def _require_one_orderer(call: Call, namespace: str) -> None:
-    """Without a policy, the orderer is the only holder, or the only pool among the holders."""
-    node = call.node
-    if node.is_copy:
-        raise StateError("this store was restored or copied", hint="run `hive up` first")
-    if is_coordinated(node, namespace):
-        return
-    holders = [holder.peer for holder in node.writes.holders(namespace)]
-    cause = f"several nodes hold {namespace}, so claims there need a coordinated namespace"
-    remedy = ""
-    if node.access.holders.of(namespace)[1:]:
-        raise StateError(cause, hint=_how_to_coordinate(call, namespace))
-    if node.pool and call.caller.pool_term:
-        rivals = node.pool.outsiders.rivals(call.caller.pool_term)
-        if names := ", ".join(rival.name for rival in rivals if rival.peer in holders):
-            cause += f": {names} may be in another pool"
-            remedy = f"start {names} without `http_pool`, or retire a lost node. Otherwise, "
-        elif node.own.peer in holders or not holders:
-            return
-    elif not holders[1:]:
-        return
-    elif len(pools := node.network.linked_pools()) == 1:
-        (name,) = pools
-        cause = f"pool {name} orders the claims in {namespace}, and this node is not in it"
-        remedy = f"claim at a node of pool {name}. To claim at any node, "
-    raise StateError(cause, hint=remedy + _how_to_coordinate(call, namespace))
-
-
-def _how_to_coordinate(call: Call, namespace: str) -> str:
-    for action in call.node.approvals.actions():
-        proposal = action.proposal
-        applies = proposal.source and covers_namespace(proposal.namespace, namespace)
-        if applies and action.is_open(call.now_ms) and policy_of(proposal).coordinated:
-            return f"its policy is not active yet: see `hive policy pending {action.id.hex()[:16]}`"
-    propose = "and run `hive policy propose FILE --approve`"
-    if namespace in call.node.access.policies.prefixes:  # a new file would replace its rules
-        return f"add `coordinated = true` to its policy (`hive policy show {namespace}`), {propose}"
-    return (
-        f'write the lines `namespace = "{namespace}"` and `coordinated = true` to a file, {propose}'
-    )

@@ -17,6 +17,7 @@ import trio
 from hive.api.calls.admission import decide, require_repeatable
 from hive.api.calls.arguments import (
     ITEM_COUNT_MAX,
+    CheckLocally,
     DryRun,
     Filters,
     Id,
@@ -34,6 +35,7 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.results import Forgotten, ForgottenMatches, Written
 from hive.api.calls.schema import Range
+from hive.api.coordination.one_winner import require_one_winner
 from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write, require_immediate
 from hive.api.cut_off.lookup import (
     cut_off_with_key,
@@ -123,11 +125,15 @@ async def forget(
     key: Key | None = None,
     namespace: KeyNamespace = None,
     if_version: IfVersion = None,
+    check_locally: CheckLocally = False,
 ) -> Forgotten:
     """Erase memories by id or key, with all their versions, on every node. It cannot be undone."""
     await call.node.relocator.follow_bindings()
     if key is not None and not ids:
-        return await _forget_key(call, call.namespace(namespace), key, if_version, reason, dry_run)
+        namespace = call.namespace(namespace)
+        if if_version and not check_locally:
+            require_one_winner(call, namespace, "if_version")
+        return await _forget_key(call, namespace, key, if_version, reason, dry_run)
     if ids is None or key is not None or if_version:
         raise ConfigError(
             "forget: the argument 'ids' is missing" if ids is None else "ids and key are mixed",

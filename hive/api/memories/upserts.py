@@ -24,6 +24,7 @@ from hive.api.calls.idempotency import LOOK_BACK_COUNT, Statement, short_hash, s
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.schema import ECHO_MAX
+from hive.api.coordination.one_winner import require_one_winner
 from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write
 from hive.api.lookup import current_in, life_of, lives_by_key, require_value
 from hive.api.memories.part_expiry import expire_parts
@@ -74,16 +75,22 @@ class Put:
 class Batch:
     """The items of one call to one namespace."""
 
-    def __init__(self, call: Call, namespace: str | None, *, once: bool, numbered: bool) -> None:
+    def __init__(
+        self, call: Call, namespace: str | None, *, once: bool, numbered: bool, check_locally: bool
+    ) -> None:
         """With `numbered`, an error names the position of its item."""
         self._call, self._namespace = call, call.namespace(namespace)
         self._once, self._numbered = once, numbered
+        self._check_locally = check_locally
         self._ordered: OrderedKeys | None = None
 
     async def store(
         self, items: Sequence[Item], look_back_count: int = LOOK_BACK_COUNT
     ) -> list[Put]:
         puts = await paced_map(lambda at: self._checked(at, items[at]), range(len(items)))
+        used = (name for item in items for name in ("if_absent", "if_version") if item.get(name))
+        if not self._check_locally and (condition := next(used, None)):
+            require_one_winner(self._call, self._namespace, condition)
         if left := await self._store(puts, look_back_count):
             await self._store(left, look_back_count)
         for put in puts:

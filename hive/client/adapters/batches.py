@@ -38,6 +38,8 @@ _CONTENT: Final = (
     *("priority", "confidence", "valid_from_ms", "valid_until_ms"),
 )
 _RESTORED: Final = (*_CONTENT, "created_at_ms", "expires_at_ms")
+CHECK_LOCALLY: Final[Mapping[str, Any]] = {"check_locally": True}
+"""An adapter must work on separate nodes too. A pool or an orderer still picks one winner."""
 
 
 def requests_of(items: Sequence[Item]) -> list[list[Item]]:
@@ -77,7 +79,7 @@ class Writer:
         steps = [partial(self._store, each, once) for each in requests_of(items)]
         if erased:
             steps.append(partial(self._erase, erased))
-        is_repeatable = once or not any(x.get("if_absent") or x.get("if_version") for x in items)
+        is_repeatable = once or not _has_condition(items)
         pending: list[HiveError] = []
         has_queued = False
         for step in steps:
@@ -145,7 +147,8 @@ class Writer:
                 if earlier:
                     self.restore(earlier[0], id)
                 else:
-                    self._client.forget(key=item["key"], namespace=self._namespace, if_version=id)
+                    place = {"key": item["key"], "namespace": self._namespace}
+                    self._client.call("forget", if_version=id, **place, **CHECK_LOCALLY)
 
     def forget(self, verb: str, **arguments: Any) -> dict[str, Any]:
         """Runs a forget operation. One that must reach replicas does not go to the outbox."""
@@ -166,12 +169,13 @@ class Writer:
         if len(edits) == 1:
             ((memory, changes),) = edits
             with suppress(StateError):
-                options = {"if_current": True, **changes, **self._unqueued}
+                options = {"if_current": True, **CHECK_LOCALLY, **changes, **self._unqueued}
                 self.wait([self._client.update(memory["id"], **options)])
             return
         if not has_parts and len(requests_of(items)) == 1:
             with suppress(StateError, NotPermitted):  # one item fails the request: try each half
                 options = {"namespace": self._namespace, "durability": self._durability}
+                options |= CHECK_LOCALLY
                 self._client.call("remember_many", items=items, **options, **self._unqueued)
                 return
         first, second = edits[: len(edits) // 2], edits[len(edits) // 2 :]
@@ -184,6 +188,8 @@ class Writer:
 
     def _store(self, items: Sequence[Item], once: bool) -> dict[str, Any]:
         options = {"namespace": self._namespace, "durability": self._durability, "once": once}
+        if _has_condition(items):
+            options |= CHECK_LOCALLY
         done = self._client.call("remember_many", items=items, **options)
         for text in done.get("warnings", ()):
             warnings.warn(text, stacklevel=2)
@@ -200,6 +206,10 @@ def _run(step: Callable[[], dict[str, Any]], attempt_count: int) -> dict[str, An
         with suppress(TransportError):
             return step()
     return step()
+
+
+def _has_condition(items: Sequence[Item]) -> bool:
+    return any(item.get("if_absent") or item.get("if_version") for item in items)
 
 
 def _is_version_of(item: Item, memory: Memory) -> bool:

@@ -14,7 +14,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from hive.api.calls.results import Capabilities, Memory
-from hive.client.adapters.batches import Item, Writer
+from hive.client.adapters.batches import CHECK_LOCALLY, Item, Writer
 from hive.client.client import Client
 from hive.errors import ConfigError, NotFound, NotYetDurable
 from hive.memory.parts import PART_SUFFIX, PARTS_FIELD, listed_parts, parts_prefix
@@ -171,9 +171,8 @@ class Collection:
 
     def forget(self, key: str, if_version: str | None = None) -> bool:
         """Erases every version. Of several concurrent callers on one node, one gets True."""
-        done = self._writer.forget(
-            "forget", key=key, namespace=self.namespace, if_version=if_version
-        )
+        condition = {"if_version": if_version, **CHECK_LOCALLY} if if_version else {}
+        done = self._writer.forget("forget", key=key, namespace=self.namespace, **condition)
         if self._is_old_node:
             self._forget_matching([(parts_prefix(key), self._name + PART_SUFFIX)])
         self._writer.wait(done["forgets"])

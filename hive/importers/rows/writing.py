@@ -168,7 +168,10 @@ class RowWriter:
         remaining = iter(added)
         for items in batches(change.to_store(row) for change, (row, _) in added):
             steps = list(islice(remaining, len(items)))
-            arguments = {"items": list(map(self._new_memory, items)), **self._unqueued}
+            arguments: dict[str, Any] = {"items": list(map(self._new_memory, items))}
+            arguments |= self._unqueued
+            if any("if_absent" in item for item in arguments["items"]):
+                arguments["check_locally"] = True  # an import must work on separate nodes too
             with self._batch(list(starmap(_storing, steps))) as ids:
                 if self._changes.adoption.has_unwritten_rows:
                     require_no_proposal(self._client, self._place["namespace"], items)

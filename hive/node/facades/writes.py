@@ -18,9 +18,13 @@ from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.peer import Peer
 from hive.protocol.recovery.healing import STEP_US
 from hive.protocol.refusals import Refusal
+from hive.protocol.roster.members import Member
+from hive.trust.capability import ISSUE_AGENT, covers_namespace
+from hive.trust.identity.standbys import has_standby_mark
+from hive.trust.records import IssuerRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import DeltaId, Digest, Inception, PeerId, RecordId
+from hive.wire.ids import DeltaId, Digest, Inception, PeerId, RecordId, peer_id
 
 SIGNER_SET_COUNT: Final = 32
 _HEADER_BYTES_MAX: Final = 4_096
@@ -40,6 +44,8 @@ class Writes:
         self._core, self._authoring, self._lag = peer.core, peer.authoring, peer.lag
         self._healing, self._placement = peer.healing, peer.receipts.placement
         self._ingress = peer.ingress
+        self._roster = peer.roster
+        self._listed = peer.listed
         self._signer_records = lru_cache(SIGNER_SET_COUNT)(self._find_signer_records)
 
     def refusal(self, agent: Inception, namespace: str) -> Refusal | None:
@@ -96,6 +102,43 @@ class Writes:
             Holder(peer, Inception(each.node), each.region, self._placement.is_reachable(peer))
             for peer, each in self._placement.holders(namespace, clocks.read()).items()
         ]
+
+    def other_writers(self, namespace: str) -> dict[PeerId, str]:
+        """The names of this organisation's other nodes that take writes in a namespace.
+
+        A mere replica writes only for agents that were invited to it. A node with the issuer key
+        leaves replicas out, and any other node counts them. So of two nodes, one sees the other.
+        """
+        core, holders = self._core, self._placement.holders(namespace, clocks.read())
+        if not holders.keys() - {core.own.peer}:
+            return {}
+        others = {
+            peer: member
+            for member in self._roster.local_members()
+            if member.org == core.own.org and member.node != core.own.inception
+            if (peer := peer_id(member.node, member.org)) in holders
+        }
+        counts_replicas = bool(others) and not self._holds_issuer_key()
+        return {
+            peer: member.name
+            for peer, member in others.items()
+            if counts_replicas or self._issues_agents(member, namespace)
+        }
+
+    def _holds_issuer_key(self) -> bool:
+        records = (each.record for each in self._core.trust.records_of(IssuerRecord))
+        holds = self._core.custody.holds
+        return any(isinstance(each, IssuerRecord) and holds(each.key.digest) for each in records)
+
+    def _issues_agents(self, member: Member, namespace: str) -> bool:
+        listed = self._listed.nodes.get(member.node)
+        chain = self._core.trust.chain_of(RecordId(member.record))
+        if chain is None or (listed and listed.may_issue) or has_standby_mark(chain.capabilities):
+            return True
+        return any(
+            right.actions & ISSUE_AGENT and covers_namespace(right.prefix, namespace)
+            for right in chain.capabilities
+        )
 
     def backlog(self, heads: list[Head]) -> tuple[int, int]:
         """How many deltas of these logs are at risk, and the replication lag in milliseconds."""

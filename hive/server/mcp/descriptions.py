@@ -55,7 +55,13 @@ _FIELDS: Final = {
     "indexed": "False hides it from searches",
     "verbatim": "Do not normalise",
 }
-_COMMON: Final = {"id": "", "key": "", "scope_id": "User or session", "max_bytes": "Result size"}
+_COMMON: Final = {
+    "id": "",
+    "key": "",
+    "scope_id": "User or session",
+    "max_bytes": "Result size",
+    "check_locally": "",
+}
 _DESTINATION: Final = "ORGANISATION/TOPIC; omit for your own"
 _ERASING: Final = {"reason": "Kept forever: omit the content", "dry_run": ""}
 _ENTITY: Final = "Name or memory id"

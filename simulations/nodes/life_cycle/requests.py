@@ -50,6 +50,8 @@ def request_of(step: Step, id: str, model: Model, keys: OrderedKeys) -> Request 
     else:
         return None
     request.namespace = (target or step).namespace
+    if "if" in step.options and step.verb in ("put", "forget-key"):
+        request.arguments["check_locally"] = True  # the model judges a condition on its own node
     if "queue" in step.options and request.operation != "link_many":
         request.arguments["queue"] = True
     if "secret" in step.options and request.erases is not None:

@@ -27,7 +27,7 @@ def test_concurrent_puts_converge_and_an_expiry_erases_every_version_everywhere(
     key, ids = "secret-key-4711", []
 
     async def main():
-        fields = {"if_absent": True, "metadata": {"m": "secret-m"}}
+        fields = {"if_absent": True, "check_locally": True, "metadata": {"m": "secret-m"}}
         async with living(homes[0]) as node:
             invite = (await node.call("invite", name="acme-2", writer=True))["invite"]
             await trio.to_thread.run_sync(partial(join, tmp_path / "two", invite, listen=address()))

@@ -52,8 +52,9 @@ def test_a_node_with_a_full_disk_shows_no_draft_that_a_forget_has_reached():
 def test_conditions_are_checked_when_an_absent_node_learns_of_the_approvals():
     @scenario
     async def _(world, one, two):
-        put = partial(two.request, "remember", key="k", namespace=EDITS)
-        claim = partial(two.request, "remember", key="lock", namespace=WRITES, if_absent=True)
+        put = partial(two.request, "remember", key="k", namespace=EDITS, check_locally=True)
+        lock = {"key": "lock", "if_absent": True, "check_locally": True}
+        claim = partial(two.request, "remember", namespace=WRITES, **lock)
         first = await two.write("0", EDITS, key="k")
         expected = {
             await put(text="1", if_version=first): "done",
@@ -65,9 +66,8 @@ def test_conditions_are_checked_when_an_absent_node_learns_of_the_approvals():
             await claim(text="bo"): "stale",
         }
         items = [{"key": key, "text": f"new {key}", "if_absent": True} for key in ("lock", "x")]
-        expected[await two.request("remember_many", items=items, namespace=WRITES, once=True)] = (
-            "done"
-        )
+        batch = {"items": items, "once": True, "check_locally": True}
+        expected[await two.request("remember_many", namespace=WRITES, **batch)] = "done"
         await world.crash("acme-2")
         for action in expected:
             await one.policy_approve(id=action, wait_s=0)
@@ -111,7 +111,9 @@ def test_a_conditional_forget_is_dropped_when_the_key_changes():
     @scenario
     async def _(world, one, two):
         id = await one.write("old", FORGETS, key="k")
-        action = await one.request("forget", key="k", namespace=FORGETS, if_version=id)
+        action = await one.request(
+            "forget", key="k", namespace=FORGETS, if_version=id, check_locally=True
+        )
         await one.write("new", FORGETS, key="k")
         with pytest.raises(StateError, match="the memory has changed"):
             await one.policy_approve(id=action)
@@ -125,7 +127,9 @@ def test_drafts_in_the_first_format_are_checked_too():
         actions = [
             await two.request("update", id=secret, tags=["t"]),
             await two.request("remember", text="b", namespace=EDITS, key="k"),
-            await two.request("remember", text="c", namespace=EDITS, key="k", if_version=plain),
+            await two.request(
+                "remember", text="c", namespace=EDITS, key="k", if_version=plain, check_locally=True
+            ),
         ]
         store = world.node("acme-2").store
         for slot in (f"held-write/{number}" for number in range(3)):

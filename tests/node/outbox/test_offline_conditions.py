@@ -38,7 +38,7 @@ def test_a_provisional_id_is_a_valid_condition_until_the_key_changes():
         await disconnect(world)
         ids = [(await laptop("remember", text="1", key=key))["id"] for key in "kj"]
         await reconnect(world)
-        await laptop("remember", text="2", key="k", if_version=ids[0])
-        assert (await office("forget", key="j", if_version=ids[1]))["targets"]
+        await laptop("remember", text="2", key="k", if_version=ids[0], check_locally=True)
+        assert (await office("forget", key="j", if_version=ids[1], check_locally=True))["targets"]
         with pytest.raises(Conflict):
-            await laptop("remember", text="3", key="k", if_version=ids[0])
+            await laptop("remember", text="3", key="k", if_version=ids[0], check_locally=True)

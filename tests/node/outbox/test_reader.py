@@ -51,7 +51,7 @@ async def random_step(rng, call, ids):
         [
             ("remember", {"text": text}),
             ("remember", {"text": text, "key": key}),
-            ("remember", {"text": text, "key": key, "if_absent": True}),
+            ("remember", {"text": text, "key": key, "if_absent": True, "check_locally": True}),
             ("remember", {"text": text, "key": key, "ttl_s": 86_400}),
             ("update", {"id": id, "text": text}),
             ("update", {"id": id, "tags": [choice(["red", "blue"])]}),
