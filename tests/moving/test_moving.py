@@ -115,7 +115,7 @@ def test_the_sender_decides_the_queued_writes_also_after_an_interruption(run, mo
         await offline("update", id=ids[4], text="a new text")
         await office("forget", ids=[ids[1], ids[4]])
         await move(world)
-        await office("remember", text="newer", key="changed", if_version=ids[0])
+        await office("remember", text="newer", key="changed", if_version=ids[0], check_locally=True)
         await office("remember", text="reopened", key="popped late")
         with monkeypatch.context() as patch:
             patch.setattr(transfer, "_keep_originals", fail)
@@ -129,7 +129,9 @@ def test_the_sender_decides_the_queued_writes_also_after_an_interruption(run, mo
         assert [x["content"].get("text") for x in left] == ["older", None, "a new text"]
         assert await states(laptop) == {"refused": 3}
         with pytest.raises(Conflict):
-            await office("remember", text="stale", key="changed", if_version=ids[0])
+            await office(
+                "remember", text="stale", key="changed", if_version=ids[0], check_locally=True
+            )
 
 
 def test_stored_writes_that_only_the_following_node_has_obey_the_life_cycle(run):

@@ -68,7 +68,7 @@ def test_a_local_check_still_tests_the_condition(in_world, node, options):
 
 @pytest.mark.virtual_time
 def test_a_replica_without_agents_is_no_writing_node(tmp_path):
-    initialise(tmp_path / "one", upgraded=True)
+    initialise(tmp_path / "one")
     first = Home(tmp_path / "one")
 
     async def main():
