@@ -5,8 +5,6 @@ strict: true
 exclude_docs: |
   *.py
   __pycache__/
-not_in_nav: | # pages that moved, and whose old paths released messages print
-  /*.md
 hooks: [docs/site_links.py]
 validation:
   omitted_files: warn
@@ -119,7 +117,6 @@ nav:
           - reference/recovery.md
           - reference/revocation.md
           - reference/compatibility.md
-          - reference/upgrade-notes.md
       - Compliance:
           - reference/access.md
           - reference/policies.md
@@ -140,3 +137,4 @@ nav:
       - internals/simulation.md
       - internals/benchmarks.md
       - internals/contributing.md
+  - changelog.md

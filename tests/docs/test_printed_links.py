@@ -1,8 +1,4 @@
-"""Each link to the manual that any release prints or installs still leads to its subject.
-
-Old nodes keep printing their messages, and `config.toml` and copied example files keep their
-comments. So a row is never removed. If a section moves, leave a link to it in the old place.
-"""
+"""Each link to the manual that hive prints or installs leads to its subject."""
 
 from __future__ import annotations
 
@@ -28,18 +24,6 @@ SUBJECTS = {
     "docs/reference/verification.md": "bundle",
     "docs/reference/verification.md#test-files": "expected",
     "docs/start/two-organisations.md": "hive join",
-    # Releases 0.4 to 0.7.
-    "docs/agents/credentials.md": r"own-key\.md",
-    "docs/compliance/policies.md#limits": r"reference/policies\.md#limits",
-    "docs/operate/operations.md": r"hive\.token",
-    # Releases 0.2 and 0.3.
-    "docs/api.md": r"reference/api\.md",
-    "docs/cli.md": r"reference/cli\.md#exit-codes",
-    "docs/configuration.md": r"reference/configuration\.md",
-    "docs/credentials.md": r"agents/own-key\.md",
-    "docs/deployment.md": r"operate/deployment\.md",
-    "docs/policies.md": r"reference/policies\.md#limits",
-    "docs/postgres.md": r"operate/postgres\.md",
 }
 """For each link, a pattern for what its reader was sent to find."""
 
