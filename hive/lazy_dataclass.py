@@ -6,8 +6,7 @@ classes and a command uses few of them, so that was nearly half of a command's C
 The result is a real dataclass, and its members are the standard library's own: each is taken from
 a throwaway class with the same fields. After its first use, a member has no extra cost.
 
-msgspec's structs would need shims for `dataclasses.replace` and `fields`, which released programs
-use. The decorator builds the slotted class itself, so a test compares its classes with the standard
+The decorator builds the slotted class itself, so a test compares its classes with the standard
 ones.
 """
 

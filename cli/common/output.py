@@ -20,16 +20,6 @@ from hive.errors import HiveError
 
 OK, FAILED, USAGE, REFUSED, UNREACHABLE, STORE, KEY, NOT_DURABLE = range(8)
 
-EXIT_CODES: Final[dict[int, str]] = {
-    OK: "done",
-    FAILED: "failed; see the error message",
-    USAGE: "invalid flags, text, names or settings; nothing was written",
-    REFUSED: "refused by a check or for lack of permission, or (`doctor`) the node refuses writes",
-    UNREACHABLE: "no node is running, or a peer cannot be reached",
-    STORE: "store or disk: full, damaged, in use or not writable",
-    KEY: "key or passphrase: wrong, missing, damaged or readable by others",
-    NOT_DURABLE: "stored, not yet durable; the ids are on stdout, for `hive wait`",
-}
 
 _EXITS: Final[dict[str, int]] = {
     **dict.fromkeys(("WrongPassphrase", "MissingKey", "KeyExists", "ExposedKeys"), KEY),

@@ -14,7 +14,7 @@ from hive.server.mcp.excerpts import BYTES_PER_TOKEN
 
 from ..common.session import Session
 from . import briefing
-from .event import Event as Event
+from .event import Event
 from .given import defer_opening, given_ids, lacks_opening
 from .hosts import COMPRESSION_EVENT
 from .senders import possible_senders

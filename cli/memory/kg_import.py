@@ -66,7 +66,8 @@ def import_(
     FILE can be a folder, and `-` reads stdin.
     An ai-memory or MCP memory export is imported with its memories, as by `hive import`.
     """
-    from hive.importers.links import FILE_BYTES_MAX, LinkFile, MemoryExport
+    from hive.importers.edges.json_graphs import MemoryExport
+    from hive.importers.links import FILE_BYTES_MAX, LinkFile
 
     job = Job(session, file, dry_run=dry_run, **flags)
     present = sorted(path for paths in job.files() for path in paths)

@@ -14,7 +14,7 @@ import click
 from hive.errors import HiveError, innermost
 
 from ..common import builds
-from ..common.builds import PID_FILE as PID_FILE
+from ..common.builds import PID_FILE
 from ..common.command import command
 from ..common.inputs import SEED, Address
 from ..common.output import exit_code_of

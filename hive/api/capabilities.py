@@ -16,7 +16,7 @@ from hive.memory.deltas.bodies import KEY_BYTES_MAX, TAG_COUNT_MAX, TEXT_BYTES_M
 from hive.memory.deltas.metadata import METADATA_BYTES_MAX
 from hive.memory.namespaces import COMMONS
 from hive.node.monitoring.writes import await_first_lease, write_refusal
-from hive.system import version as version
+from hive.system import version
 from hive.trust.capability import REMEMBER
 from hive.trust.identity.issuing import names_of
 

@@ -16,8 +16,7 @@ from hive.api.calls import results
 from hive.client import shapes, watching
 from hive.client.faults import forked
 from hive.client.graph import GraphMethods
-from hive.client.links import Link as Link
-from hive.client.links import require_signable
+from hive.client.links import Link, require_signable
 from hive.client.positions import Positions
 from hive.client.remote import Remote
 from hive.client.requests import Credentials, Token, credentials_for, is_url

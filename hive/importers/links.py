@@ -19,8 +19,6 @@ from hive.importers.dates import DateReader, Period
 from hive.importers.edges import graphml, json_graphs, sniffing, tables
 from hive.importers.edges.columns import REQUIRED, Findings, Pairs, Row, fields_of
 from hive.importers.edges.exports import ExportedState
-from hive.importers.edges.json_graphs import MemoryExport as MemoryExport
-from hive.importers.edges.tables import HEADER_LINE_MAX as HEADER_LINE_MAX
 from hive.importers.model import Document, Item, Origin
 from hive.importers.passages import canonical
 from hive.importers.text import decode, unfenced

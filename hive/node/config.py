@@ -24,7 +24,7 @@ from hive.errors import ConfigError
 from hive.files import replace_file
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
-from hive.node.layout import absent as absent
+from hive.node.layout import absent
 from hive.paths import read_path
 from hive.policy.rules import CapabilityRules
 from hive.search.models import (

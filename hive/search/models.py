@@ -56,12 +56,6 @@ def _require_packages(model: str) -> None:
         raise ConfigError(message, hint=MINILM_HINT)
 
 
-def model_directory() -> Path:
-    """The directory with the English MiniLM's files, which are downloaded if necessary."""
-    require_installed(MINILM)
-    return ENGLISH_MODEL.locate(None)
-
-
 def cache_directory(environment: Mapping[str, str]) -> Path:
     """The user's cache for hive."""
     named = environment.get("XDG_CACHE_HOME", "")

@@ -11,8 +11,7 @@ from typing import Final
 
 import lmdb
 
-from hive.errors import DAMAGED_HINT as DAMAGED_HINT
-from hive.errors import StoreDamaged, StoreError
+from hive.errors import DAMAGED_HINT, StoreDamaged, StoreError
 from hive.files import DanglingLink
 
 

@@ -21,7 +21,6 @@ from hive import system
 from hive.errors import StateError, StoreError
 from hive.files import sync_directory
 
-PLAIN_MANIFEST: Final = "@"
 HASHED_MANIFEST: Final = "%"
 _PLAIN_LINE: Final = re.compile(rb"^@ (.*)\n?", re.MULTILINE)
 

@@ -37,10 +37,6 @@ def placement(orgs: Sequence[str], number: int) -> tuple[tuple[str, str], ...]:
     return tuple((org, REGIONS[(at + number - 1) % len(REGIONS)]) for at, org in enumerate(orgs))
 
 
-FIRST: Final = placement(ORGS, 1)
-SECOND: Final = placement(ORGS, 2)
-
-
 def complete_founding(proposal: bytes, keyrings: Sequence[FileKeyring], now_ms: int) -> bytes:
     """Signs a founding proposal with every founder's keyring, and returns the federation file."""
     signatures = [sign_ceremony(proposal, keyring) for keyring in keyrings]

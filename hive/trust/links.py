@@ -83,9 +83,6 @@ class Known(Protocol):
     def cover_of(self, void: OrgRecord) -> tuple[int, RecordId] | None:
         """Until when a valid record covers a void one, and that record's id."""
 
-    def newest_root(self) -> Signed[RootRecord] | None:
-        """The root in force."""
-
     def is_signer_revoked(self, record_id: RecordId) -> bool:
         """Whether a known revocation applies to the chain of a signing record."""
 

@@ -63,11 +63,6 @@ def path(tree: Levels, index: int) -> tuple[Digest, ...]:
     return tuple(found)
 
 
-def proof(leaves: Sequence[bytes], index: int) -> tuple[Digest, ...]:
-    """The audit path of one leaf."""
-    return path(levels(leaves), index)
-
-
 def proofs(leaves: Sequence[bytes]) -> tuple[Digest, tuple[tuple[Digest, ...], ...]]:
     """The root and every leaf's audit path, building the tree once."""
     if not leaves:

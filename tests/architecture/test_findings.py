@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from docs.manual_remedies import MANUAL_REMEDIES
 from hive.node.monitoring import doctor, writes
 from hive.node.reporting.findings import Code
-from hive.node.reporting.manual_remedies import MANUAL_REMEDIES
 from hive.protocol import refusals
 from tests.support.node.remedies import label_of
 from tests.support.node.remedy_commands import MANUAL_LABELS, fixes_in, is_wrongly_manual

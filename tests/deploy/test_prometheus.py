@@ -11,6 +11,7 @@ import urllib.request
 import pytest
 import yaml
 
+from docs.generate import general_alert
 from hive.node.home import Home, initialise
 from hive.node.reporting.findings import Code
 from tests.support.cli.shell import Laptop
@@ -56,8 +57,8 @@ def test_each_finding_has_a_shipped_alert_and_no_general_alert_repeats_it():
     expressions = {rule["alert"]: rule["expr"] for rule in RULES}
     for code in Code:
         row = code.value
-        assert (row.alert or row.general_alert) in expressions, code
-        omitted = re.search(r'code!~"(.*?)"', expressions[row.general_alert])[1]
+        assert (row.alert or general_alert(code)) in expressions, code
+        omitted = re.search(r'code!~"(.*?)"', expressions[general_alert(code)])[1]
         assert bool(re.fullmatch(omitted, code.label)) == bool(row.alert), code
 
 

@@ -8,10 +8,10 @@ import pytest
 
 from hive.errors import MalformedFrame, StateError
 from hive.trust.crypto.armour import armour
-from hive.trust.identity.rotation import next_org
 from hive.trust.roots import Proposal, combine, propose, read_proposal, sign_proposal
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import FederationId
+from tests.support.trust.rotations import next_org
 from tests.support.trust.trust_changes import next_root_signers, second_root
 from tests.support.trust.trust_federation import (
     NOW_MS,

@@ -6,21 +6,21 @@ from pathlib import Path
 import pytest
 
 from hive.errors import ConfigError, HiveError
-from hive.importers.files import files_of, items_of
+from hive.importers.files import files_of, read
 from hive.importers.model import Item
 
 
 def test_json_lines_bring_text_source_and_tags(tmp_path: Path) -> None:
     path = tmp_path / "notes.jsonl"
     path.write_text('{"text": "one"}\n\n{"text": "two", "source": "x", "tags": ["a"]}\n')
-    assert list(items_of(path, "n")) == [Item("one", "n:1"), Item("two", "x", ("a",))]
+    assert list(read(path, "n").items) == [Item("one", "n:1"), Item("two", "x", ("a",))]
 
 
 def test_null_fields_are_treated_as_absent(tmp_path: Path) -> None:
     """Databases export empty columns as null."""
     path = tmp_path / "notes.jsonl"
     path.write_text('{"text": "one", "source": null, "tags": null}\n')
-    assert list(items_of(path, "n")) == [Item("one", "n:1")]
+    assert list(read(path, "n").items) == [Item("one", "n:1")]
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def test_an_error_names_its_file_and_line(
     path = tmp_path / name
     path.write_bytes(content)
     with pytest.raises(error) as caught:
-        list(items_of(path, name))
+        list(read(path, name).items)
     assert says in str(caught.value)
     assert caught.value.hint
 

@@ -11,8 +11,8 @@ from hive.policy.table import PolicyTable, Version
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.trust.envelope import sign_record
 from hive.trust.identity.issuing import renew_issuer
-from hive.trust.identity.rotation import next_org
 from hive.trust.records import DAY_MS
+from tests.support.trust.rotations import next_org
 from tests.support.trust.trust_federation import (
     NOW_MS,
     admitted,

@@ -14,7 +14,6 @@ from hive.protocol.messages import Deltas, Forks, Records
 from hive.protocol.state.digests import replica_digest
 from hive.store.memory_store import MemoryStore
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.identity.rotation import rotate_agent
 from hive.trust.records import AgentRecord, NodeRecord, SealEntry
 from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.wire.ids import Digest, Inception, PeerId
@@ -23,6 +22,7 @@ from simulations.peers.world.federation import FOUNDED_MS, Federation, Org
 from tests.support.protocol.ingress_gate import Pen
 from tests.support.protocol.peer_federation import EU, US, found, key
 from tests.support.protocol.peer_world import Node, World
+from tests.support.trust.rotations import rotate_agent
 
 HOUR_MS = 3_600_000
 LATER_MS = 26 * HOUR_MS

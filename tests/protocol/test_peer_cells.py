@@ -6,6 +6,7 @@ import pytest
 
 from hive.protocol.commands import Authored
 from hive.protocol.state.place import Level, Place
+from tests.support.protocol.inspection import cluster_peers
 from tests.support.protocol.peer_federation import found
 from tests.support.protocol.peer_world import Node, World
 
@@ -48,7 +49,7 @@ def test_each_cell_knows_its_members_and_the_super_peers_form_the_ring(settled) 
     ring = [node for node in nodes if node.peer.hierarchy.is_in_ring(Level.CLUSTER)]
     assert len(ring) == 6
     for node in ring:
-        assert len(set(node.peer.hierarchy.cluster_peers())) == 6
+        assert len(set(cluster_peers(node.peer.hierarchy))) == 6
 
 
 def test_a_write_reaches_both_cells_within_a_second(settled) -> None:

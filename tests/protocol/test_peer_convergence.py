@@ -14,7 +14,6 @@ from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.config import PeerConfig
 from hive.protocol.messages import Deltas, Forks, Records
-from hive.trust.identity.rotation import rotate_agent
 from hive.trust.records import SealEntry
 from hive.trust.verification.state import TrustConfig
 from hive.wire.clock import MILLISECOND_US
@@ -36,6 +35,7 @@ from tests.protocol.peer_history import (
 )
 from tests.support.protocol.peer_federation import EU, found, key
 from tests.support.protocol.peer_world import World
+from tests.support.trust.rotations import rotate_agent
 
 orders = settings(max_examples=60, deadline=None, suppress_health_check=list(HealthCheck))
 

@@ -38,6 +38,7 @@ from tests.protocol.peer_history import (
     pen,
     tell,
 )
+from tests.support.protocol.inspection import account_count
 from tests.support.protocol.peer_federation import EU, found, key
 from tests.support.protocol.peer_world import Node, World
 from tests.support.strategies import of_record
@@ -127,7 +128,7 @@ def test_a_flood_of_junk_leaves_a_peer_within_its_bounds() -> None:
         world._put(0, peer.core.own.peer, ev.DatagramOpened(PEERS[1], 16 + number % 4, junk))
     world.run(0.1)
     assert len(peer.ingress.waiting) <= 4_096
-    assert peer.core.budgets.account_count < 50
+    assert account_count(peer.core.budgets) < 50
 
 
 def test_large_revocations_that_arrive_before_their_issuer_do_not_overflow_a_frame() -> None:

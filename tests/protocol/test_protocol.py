@@ -14,7 +14,6 @@ from hive.protocol.commands import AdmitRecords, Authored, Declined
 from hive.protocol.ingress.checks import STEPS
 from hive.protocol.messages import Deltas
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.identity.rotation import rotate_agent
 from hive.trust.records import AgentRecord, SealEntry
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
@@ -22,6 +21,7 @@ from simulations.peers.world.federation import FOUNDED_MS, Federation
 from tests.protocol.peer_history import log, pen, revoked
 from tests.support.protocol.peer_federation import EU, found, key
 from tests.support.protocol.peer_world import Node, World, three
+from tests.support.trust.rotations import rotate_agent
 
 AT_MS = FOUNDED_MS + 2_000
 SPACE = "commons/notes"

@@ -16,6 +16,7 @@ from hive.transport.tls.streams import TlsStreams
 from hive.trust.crypto.keys import Ed25519Key
 from hive.wire.clock import SECOND_US
 from hive.wire.version import OWN, Versions
+from tests.support.transport.inspection import state_count
 from tests.support.transport.stream_nodes import Issuer, Member, book_of, served
 from tests.transport.datagram_world import Host, World
 from tests.transport.helpers import BOTH, NEW, OLD
@@ -60,7 +61,7 @@ def test_incompatible_versions_are_refused_and_counted_on_both_sides(
     assert not alice.reached
     assert not bob.reached
     assert alice.machine.drops[Drop.VERSION] == bob.machine.drops[Drop.VERSION] == 1
-    assert bob.machine.state_count == 0
+    assert state_count(bob.machine) == 0
 
 
 def test_a_downgrade_attack_fails_the_handshake() -> None:

@@ -44,7 +44,7 @@ def test_each_leaf_is_proven_at_its_place_and_nowhere_else(leaves: list[bytes]) 
     root, paths = merkle.proofs(leaves)
     assert root == merkle.root(leaves)
     for index, leaf in enumerate(leaves):
-        path = merkle.proof(leaves, index)
+        path = merkle.path(merkle.levels(leaves), index)
         assert path == paths[index]
         count = len(leaves)
         assert merkle.root_from_proof(leaf, index, count, path) == root

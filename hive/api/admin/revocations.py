@@ -34,7 +34,6 @@ from hive.node.trust.seals import (
     all_heads,
     heads_signed_by,
     heads_to_seal,
-    seal_of,
     sized,
 )
 from hive.protocol.seals.head_collection import CollectedHeads
@@ -249,22 +248,6 @@ def _subject_and_voice(
     if kind.startswith(PREVIOUS):
         subject = _previous(node, subject, reason)
     return subject, _voice(node, subject, by)
-
-
-def propose(
-    node: Node,
-    name: str,
-    kind: str,
-    reason: str,
-    by: str,
-    *,
-    keep_nothing: bool,
-    collected: CollectedHeads = NOT_COLLECTED,
-) -> View:
-    """The proposal that keepers of this organisation, or holders of the root, sign by mail."""
-    subject, _ = _subject_and_voice(node, name, kind, reason, by)
-    seal = [] if keep_nothing else seal_of(node.store, _heads_of(node, subject), collected)
-    return _proposal_writer(node, name, kind, reason, by, seal, collected)()
 
 
 def _proposal_writer(

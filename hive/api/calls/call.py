@@ -33,6 +33,7 @@ from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.spelling import likely_namespace
 from hive.api.calls.watch_states import WatchStates
 from hive.errors import (
+    DAMAGED_HINT,
     ConfigError,
     HiveError,
     NotFound,
@@ -74,7 +75,6 @@ from hive.protocol.refusals import (
     Refusal,
 )
 from hive.protocol.state.namespace_scan import namespaces_under
-from hive.store.errors import DAMAGED_HINT
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.records import AgentRecord
 from hive.trust.verification.chain import Chain

@@ -58,7 +58,6 @@ from hive.api.erasure.filtering import (
     require_no_empty,
     stored_versions,
 )
-from hive.api.erasure.filtering import SCAN_COUNT as SCAN_COUNT
 from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
 from hive.api.erasure.passages import record_passages
 from hive.api.erasure.pending import as_target, own_open_writes, require_droppable, with_drafts

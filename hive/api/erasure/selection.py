@@ -31,7 +31,7 @@ from hive.api.exports import has_damage
 from hive.api.graph.arguments import scope_of
 from hive.api.memories.versions import version_ids
 from hive.api.relocated import all_copies
-from hive.errors import StateError
+from hive.errors import DAMAGED_HINT, StateError
 from hive.graph.query.entities import Entities
 from hive.graph.query.view import View, WorkLimitReached
 from hive.graph.storage.index import GraphIndex
@@ -45,7 +45,6 @@ from hive.node.erasure.split_items import is_part, item_of
 from hive.node.presentation import views
 from hive.node.runtime.followers.graph_indexer import need_of
 from hive.policy.actions import Action
-from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.erasure.body_scan import scan_bodies
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace

@@ -10,7 +10,7 @@ import trio
 
 from hive.api.calls.arguments import DryRun, Id, Prefix, digits_of
 from hive.api.calls.call import Call, find_agent
-from hive.api.calls.drafts import bounded_text
+from hive.api.calls.content import bounded_text
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import SubjectEntry, Warned

@@ -9,7 +9,7 @@ from typing import Annotated, Final
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.times import time_of as time_of
+from hive.api.calls.times import time_of
 from hive.errors import NotFound, NotPermitted
 from hive.graph.model import Scope, checked_name
 from hive.memory.deltas.log import Held

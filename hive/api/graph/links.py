@@ -15,14 +15,8 @@ from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Acknowledged, Written
 from hive.api.calls.schema import Range
-from hive.api.graph.arguments import (
-    BATCH_COUNT_MAX,
-    Name,
-    node_name,
-    require_citable,
-    time_of,
-    write_lock,
-)
+from hive.api.calls.times import time_of
+from hive.api.graph.arguments import BATCH_COUNT_MAX, Name, node_name, require_citable, write_lock
 from hive.api.lookup import current_in, life_of
 from hive.api.relocated import find_relocated, to_change
 from hive.errors import ConfigError, LocalError, NotPermitted, StateError

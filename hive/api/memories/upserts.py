@@ -19,7 +19,8 @@ import trio
 from hive.api.calls.admission import decide
 from hive.api.calls.arguments import Item
 from hive.api.calls.call import Call
-from hive.api.calls.drafts import checked_content, memory_draft
+from hive.api.calls.content import checked_content
+from hive.api.calls.drafts import memory_draft
 from hive.api.calls.idempotency import LOOK_BACK_COUNT, Statement, short_hash, statement_of
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import STALE_WARNING, is_offline

@@ -11,7 +11,7 @@ import trio
 
 from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import Call
-from hive.api.calls.drafts import bounded_text
+from hive.api.calls.content import bounded_text
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Warned
@@ -35,7 +35,6 @@ from hive.trust.verification.chain import Chain
 
 REFRESH_S: Final = 1.0
 WAIT_S: Final = 20
-RECENT_COUNT: Final = 256
 _DROPPED_STATES: Final = {"pending": "withdrawn", "approved": "stale", "done": "stale"}
 """How the requesting node shows a write that it has dropped, by the state in the log."""
 

@@ -12,9 +12,10 @@ moves         keeps them correct after a move
 
 from hive.importers.earlier.adoption import MarksAdoption
 from hive.importers.earlier.destinations import target_of
-from hive.importers.earlier.marks import Marks, marks_file
+from hive.importers.earlier.marks import Marks
 from hive.importers.earlier.moves import rename_destinations, share_renames
 from hive.importers.earlier.restoring import allow_reimport
+from hive.store.import_history import marks_file
 
 __all__ = [
     "Marks",

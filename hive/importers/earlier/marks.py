@@ -31,18 +31,15 @@ from hive.importers.digests import mark_of
 from hive.importers.model import FIELDS, Document, Item, SharedLines, parse_destination, real_path
 from hive.store.import_history import (
     HASHED_MANIFEST,
-    PLAIN_MANIFEST,
     HistoryFile,
     hash_name,
     hash_path,
     lines_of,
     with_hashed_names,
 )
-from hive.store.import_history import marks_file as marks_file
 
 ASKED: Final = "?"
 TAKEN: Final = "="
-MANIFEST: Final = PLAIN_MANIFEST
 RENAMED: Final = ">"
 RESTORED: Final = "<"
 PASSAGE: Final = "+"

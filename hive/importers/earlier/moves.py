@@ -6,9 +6,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
-from hive.importers.earlier.marks import Marks, marks_file
+from hive.importers.earlier.marks import Marks
 from hive.importers.local_history import LocalHistory
 from hive.importers.model import destination, parse_destination
+from hive.store.import_history import marks_file
 from hive.store.import_log import MARKS
 
 

@@ -24,8 +24,6 @@ DUPLICATE_COUNT_MAX = 100
 class RankingConfig:
     """How word matches and vector similarity combine into one score."""
 
-    rank_offset: int = 10
-    """The constant k of reciprocal rank fusion. 1..1000."""
     words_weight: int = 10
     """Weight of BM25. 0..1000."""
     vectors_weight: int = 7
@@ -40,8 +38,6 @@ class RankingConfig:
     """The cosine similarity that a hit needs if no word matches. 0..100."""
 
     def __post_init__(self) -> None:
-        if not 1 <= self.rank_offset <= 1000:
-            raise ConfigError("rank_offset must be between 1 and 1000")
         if not (0 <= self.words_weight <= 1000 and 0 <= self.vectors_weight <= 1000):
             raise ConfigError("weights must be between 0 and 1000")
         if self.words_weight + self.vectors_weight == 0:
@@ -112,11 +108,6 @@ class Page(NamedTuple):
     """If one or two organisations fill the page: the others' best hits, on the page or not."""
     is_exact: bool
     """Whether every node would give the same answer."""
-
-
-def reciprocal(weight: int, rank: int, config: RankingConfig) -> int:
-    """What rank `rank` (from 1) in a list of `weight` adds to a score."""
-    return weight * SCORE_SCALE // (config.rank_offset + rank)
 
 
 @lru_cache(maxsize=1_024)

@@ -23,7 +23,6 @@ from hive.node.concurrency.waiting import until
 from hive.node.memories.admission import require_interest
 from hive.node.monitoring.federation.lost_voters import lease_remedy
 from hive.node.node import Node
-from hive.node.presentation.labels import NAME_COUNT_MAX as NAME_COUNT_MAX
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.presentation.views import View
 from hive.protocol import refusals

@@ -137,20 +137,6 @@ def authors(trust: TrustState, name: str) -> frozenset[Inception]:
     return frozenset(map(Inception, found))
 
 
-def newest(
-    reader: StoreReader,
-    namespace: str | None,
-    wanted: frozenset[Inception] | None,
-    count: int,
-    before: Held | None = None,
-) -> list[Held]:
-    """The newest `count` deltas, optionally older than `before`, newest first.
-
-    It reads only the ends of the logs.
-    """
-    return newest_in(reader, reader.namespaces(namespace or ""), wanted, count, before)
-
-
 def newest_in(
     reader: StoreReader,
     names: Sequence[str],

@@ -2,7 +2,7 @@
 
 To add a finding, give it a row in `Code`, build it with `Code.NAME.finding` in a check of
 `hive.node.monitoring.health`, and run `python docs/generate.py`. If its remedy names a command,
-write a test that runs it. Otherwise add it to `manual_remedies`.
+write a test that runs it. Otherwise add it to `docs/manual_remedies.py`.
 
 Each reason in `hive.protocol.refusals` can also be a finding. It needs a row only for a dependency,
 an alert or a text of its own.
@@ -29,13 +29,9 @@ SERVICE: Final = "service"
 DEGRADED: Final = "degraded"
 """Calls work, but less well, with less redundancy, or only for a limited time."""
 NO_HARM: Final = "none"
-HARMS: Final[tuple[Harm, ...]] = (DATA, SERVICE, DEGRADED, NO_HARM)
-"""Worst first."""
 
 READS: Final = "reads"
 WRITES: Final = "writes"
-DEPENDENCY_ALERT: Final = "HiveDependencyFailing"
-DEFAULT_ALERT: Final = "HiveDoctorWarns"
 
 
 class Finding(TypedDict):
@@ -63,14 +59,10 @@ class Row(NamedTuple):
     """The ingress step that the finding concerns, or -1."""
     dependency: Dependency = "none"
     alert: str = ""
-    """Its own rule in `examples/deploy/alerts.yml`, which replaces `general_alert`."""
+    """Its own rule in `examples/deploy/alerts.yml`, which replaces the general one."""
     is_scraped: bool = True
     """False if only `hive doctor` checks for it, or it is always `info`. It then has no alert."""
     exports_zero: bool = False
-
-    @property
-    def general_alert(self) -> str:
-        return DEFAULT_ALERT if self.dependency == "none" else DEPENDENCY_ALERT
 
     @property
     def is_always_exported(self) -> bool:

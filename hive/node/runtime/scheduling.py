@@ -133,8 +133,3 @@ class Scheduler:
         """The monotonic time from which the flow's next frame may be taken."""
         until_us = self._pauses.get(flow, 0)
         return until_us if self._waiting_count else min(until_us, self._kept_until_us)
-
-    @property
-    def frames_at_us(self) -> int:
-        """The monotonic time at which the last pause ends."""
-        return max(map(self.resumes_at_us, self._pauses), default=0)

@@ -291,10 +291,6 @@ class StorageQuotas:
         """Each organisation's total usage, sorted by its inception."""
         return sorted(self._totals.items())
 
-    def by_namespace(self, org: Inception) -> list[tuple[str, Count]]:
-        """An organisation's usage in each namespace, sorted by name."""
-        return sorted(self._counts.get(org, {}).items())
-
     # Updates.
 
     def observe(

@@ -296,11 +296,6 @@ class Budgets:
             "subnets": len(self._subnets),
         }
 
-    @property
-    def account_count(self) -> int:
-        """The total number of accounts, which is the only state here that peers can grow."""
-        return sum(self.account_counts.values())
-
     # Shared accounts.
 
     def org_of(self, peer: PeerId | None) -> bytes:

@@ -33,7 +33,7 @@ from hive.protocol.membership.ring_messages import (
     SpeakersWanted,
     ring_message_from_untrusted,
 )
-from hive.protocol.membership.rings import Effects, HierarchyConfig, Rings, belongs
+from hive.protocol.membership.rings import Effects, Rings, belongs
 from hive.protocol.membership.summaries import (
     SENDS_TO_NEW_MEMBER,
     GroupSummaries,
@@ -43,6 +43,7 @@ from hive.protocol.membership.summaries import (
 )
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member
+from hive.protocol.settings.membership import HierarchyConfig
 from hive.protocol.state.place import Level, Place
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import Inception, PeerId
@@ -167,11 +168,6 @@ class Hierarchy:
         if place in far and place not in self._remote_speakers:
             self._remote_speakers[place] = elect(place.cell_scope, self._candidates(place), SEATS)
         return self._remote_speakers.get(place, ())
-
-    def cluster_peers(self) -> tuple[PeerId, ...]:
-        """The known super-peers of all cells in this node's cluster."""
-        cells = (place for place in self.places() if place.shares_cluster(self.place))
-        return tuple(peer for place in cells for peer in self.super_peers(place))
 
     def cluster_speakers(self, place: Place) -> tuple[PeerId, ...]:
         """The representatives of the cluster that contains `place`, sorted by rank."""

@@ -48,7 +48,7 @@ from hive.protocol.membership.messages import Gossip, Signed
 from hive.protocol.membership.settling import Settling
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member
-from hive.protocol.settings.membership import HierarchyConfig as HierarchyConfig
+from hive.protocol.settings.membership import HierarchyConfig
 from hive.protocol.state.place import Level, Place
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId

@@ -136,10 +136,6 @@ class View:
         """The alive and suspected members, sorted by peer id."""
         return (self._members[peer] for peer in self._live)
 
-    def in_standing(self, standing: Standing) -> tuple[PeerId, ...]:
-        """The peers in state `standing`, sorted by peer id."""
-        return tuple(peer for peer in self._known if self._members[peer].standing == standing)
-
     def put(self, member: Member) -> None:
         """Adds or replaces a member."""
         peer, before = member.peer, self._members.get(member.peer)

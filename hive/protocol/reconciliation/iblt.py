@@ -25,7 +25,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.reconciliation.messages import SYMBOL_BYTES as SYMBOL_BYTES
+from hive.protocol.reconciliation.messages import SYMBOL_BYTES
 from hive.protocol.reconciliation.short_ids import Numbers, is_among
 
 PEEL_ROUNDS_MAX: Final = 256

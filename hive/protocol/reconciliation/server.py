@@ -65,10 +65,6 @@ class Server:
         """`slices_of_chains` in one step."""
         return _joined(self.slices_of_chains(peer, want, now_us))
 
-    def answer_pull(self, peer: PeerId, want: Pull, offers: Offers, now_us: MonotonicUs) -> Answer:
-        """`slices_of_pull` in one step."""
-        return _joined(self.slices_of_pull(peer, want, offers, now_us))
-
     def slices_of_chains(
         self, peer: PeerId, want: WantChains, now_us: MonotonicUs
     ) -> Iterator[Answer]:

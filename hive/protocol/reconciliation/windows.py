@@ -26,11 +26,12 @@ from hive.protocol.reconciliation.elements import (
     steps_of,
 )
 from hive.protocol.reconciliation.fetcher import Fetcher
-from hive.protocol.reconciliation.iblt import SYMBOL_BYTES, peel
+from hive.protocol.reconciliation.iblt import peel
 from hive.protocol.reconciliation.iblt import unpack_untrusted as unpack_symbols_untrusted
 from hive.protocol.reconciliation.messages import (
     PLACE_BYTES_MAX,
     SHORT_ID_COUNT_MAX,
+    SYMBOL_BYTES,
     CodedSymbols,
     Done,
     Found,

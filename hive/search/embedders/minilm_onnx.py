@@ -17,7 +17,6 @@ from numpy.typing import NDArray
 
 HEADS: Final = 12
 WIDTH: Final = 384
-HEAD_WIDTH: Final = WIDTH // HEADS
 EPSILON: Final = 1e-12
 WEIGHT_MAX: Final = 63
 ROW_MAX: Final = 127

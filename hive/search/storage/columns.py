@@ -18,7 +18,6 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.lazy_dataclass import dataclass
 from hive.memory.queries.filters import NOTHING_ENDED, UNBOUNDED, Ended, RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.storage.catalogue import Catalogue, Integers, Mask, sole_org_in
@@ -411,14 +410,6 @@ def _read_header(content: bytes | memoryview, dimensions: int) -> tuple[int, int
 def _parse_header(header: bytes) -> tuple[int, ...]:
     """Cached, because most small namespaces have one of a few headers."""
     return tuple(json.loads(header))
-
-
-@dataclass(frozen=True, slots=True)
-class Candidates:
-    """The columns of one namespace and its visible slots."""
-
-    columns: Columns
-    visible: NDArray[np.bool_]
 
 
 class Places:

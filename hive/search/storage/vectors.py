@@ -33,7 +33,7 @@ from hive import system
 from hive.files import sync_directory
 from hive.lazy_dataclass import dataclass
 from hive.search.backend import NO_ATTRIBUTES, Attributes
-from hive.search.storage.columns import Candidates, Columns, EncodedColumns, Places
+from hive.search.storage.columns import Columns, EncodedColumns, Places
 from hive.search.storage.hnsw import HnswGraph, VectorsConfig
 from hive.search.storage.namespace import Namespace, RecentUses, SavedFiles
 from hive.search.storage.recency import MatchRecency
@@ -326,13 +326,6 @@ class VectorIndex:
         """The delta of a row, forgotten or not; None where the row is not held."""
         place = self._places.find(row_id)
         return None if place is None else self._numbered[place[0]].decoded.delta_id(place[1])
-
-    def live_above(self, row_id: int) -> Iterator[tuple[int, str, list[int]]]:
-        """(row id, namespace, terms) of every live row above `row_id`, ascending."""
-        for row, number, slot in self._places.above(row_id):
-            held = self._numbered[number]
-            if held.columns.live[slot]:
-                yield row, held.name, held.columns.terms_of(slot)
 
     def nearest(
         self, vector: NDArray[np.int8], namespaces: Sequence[str], count: int
@@ -662,21 +655,6 @@ def _manifest_values(text: str) -> Iterator[Any]:
         raise SnapshotBroken("the manifest has an unexpected layout")
 
 
-def best(
-    namespace: str,
-    candidates: Candidates,
-    scores: NDArray[np.int32] | NDArray[np.int64],
-    count: int,
-    *,
-    score_min: int | None,
-) -> list[Near]:
-    """The best visible slots of one namespace, ties by delta id, none below `score_min`."""
-    eligible = candidates.visible
-    if score_min is not None:
-        eligible = eligible & (scores >= score_min)
-    return _best_among(namespace, candidates.columns, eligible, scores, count)
-
-
 def _best_among(
     namespace: str,
     columns: AnyColumns,
@@ -691,11 +669,6 @@ def _best_among(
         slots = slots[held >= threshold]
     found = (_near(namespace, columns, int(s), int(scores[s])) for s in slots)
     return heapq.nsmallest(count, found, key=_order)
-
-
-def merged(lists: Iterable[list[Near]], count: int) -> list[Near]:
-    """The best of several lists, ties by delta id."""
-    return heapq.nsmallest(count, (near for each in lists for near in each), key=_order)
 
 
 def _near(namespace: str, columns: AnyColumns, slot: int, score: int) -> Near:

@@ -45,9 +45,3 @@ def recorded() -> Mapping[str, Declaration]:
     """The agent operations of the file."""
     found = (Recorded(*json.loads(line)) for line in FILE.read_bytes().splitlines())
     return {each.name: each for each in found}
-
-
-def render() -> str:
-    """What the file must hold: one line for each operation."""
-    rows = ([getattr(each, name) for name in Recorded._fields] for each in declarations().values())
-    return "".join(json.dumps(row, separators=(",", ":")) + "\n" for row in rows)

@@ -19,7 +19,7 @@ from typing import Final
 import lmdb
 
 from hive import files
-from hive.errors import StateError, StoreDamaged, StoreError
+from hive.errors import DAMAGED_HINT, StateError, StoreDamaged, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.protocol.ports import (
     PutMeta,
@@ -33,7 +33,7 @@ from hive.store.backups.carried_over import (
 from hive.store.backups.encrypted_backup import ENCRYPTED_FILE, encrypt, is_encrypted
 from hive.store.backups.marks import RESTORED
 from hive.store.backups.withholding import withhold
-from hive.store.errors import DAMAGED_HINT, DiskFull, fault_of
+from hive.store.errors import DiskFull, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.erasure.purge import drop_logs, drop_traces
@@ -55,9 +55,8 @@ from hive.store.lmdb.store import (
     open_environment,
 )
 from hive.store.lock import LOCK_FILE, StoreLock
-from hive.wire.codec import Fields, Integer, encode
+from hive.wire.codec import encode
 
-_MARK: Final = Fields((Integer(), Integer()))
 _WRITES_AT_ONCE: Final = 1_000
 _NO_ROOM_HINT: Final = "free space there or choose another directory; the store is unchanged"
 _BACKUP_SUFFIX: Final = ".hive-partial"

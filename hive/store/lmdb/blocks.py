@@ -14,11 +14,10 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from hive.errors import MalformedFrame, StoreDamaged
+from hive.errors import DAMAGED_HINT, MalformedFrame, StoreDamaged
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Delta
 from hive.memory.deltas.joined import Joined, delta_without_proof
 from hive.memory.deltas.run import parse_own_joined
-from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of, position_key, under
 from hive.wire.ids import DIGEST_BYTES, DeltaId
 

@@ -12,8 +12,7 @@ from typing import BinaryIO, Final
 
 from lmdb.verify import VerifyError, verify
 
-from hive.errors import StoreDamaged
-from hive.store.errors import DAMAGED_HINT
+from hive.errors import DAMAGED_HINT, StoreDamaged
 
 MARKER_FILE: Final = "hive.store"
 WALK_BYTES_MAX: Final = 2 << 20

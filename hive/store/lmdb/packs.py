@@ -30,12 +30,11 @@ from functools import cached_property, lru_cache
 from itertools import accumulate, pairwise
 from typing import Any, Final, NamedTuple
 
-from hive.errors import MalformedFrame, StoreDamaged
+from hive.errors import DAMAGED_HINT, MalformedFrame, StoreDamaged
 from hive.memory.deltas.bodies import ForgetBody, parse_body_untrusted
 from hive.memory.deltas.delta import OMITTED_PROOF, Delta, Header, Kind, Proof, commitment_of
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.receipt import parse_receipt_untrusted
-from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.blocks import MARK, PACK_FLAG, is_pack
 from hive.store.lmdb.schema import Tables, Transaction
 from hive.wire import merkle

@@ -5,10 +5,9 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import NamedTuple
 
-from hive.errors import StoreDamaged
+from hive.errors import DAMAGED_HINT, StoreDamaged
 from hive.memory.deltas.delta import Delta, commitment_of
 from hive.memory.deltas.log import Head, Held, State
-from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb import id_index
 from hive.store.lmdb.blocks import deltas_in, row_at
 from hive.store.lmdb.entries import EntryReader, pack_alone

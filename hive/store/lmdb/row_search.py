@@ -22,7 +22,6 @@ from hive.wire.ids import DeltaId
 JOINED_COUNT: Final = 64
 """Single bodies that are tested together."""
 
-_ROW_BYTES: Final = len(number_key(0))
 
 Matcher = Callable[[bytes], bool]
 """If it is true for a body, it must be true for any bytes that contain the body."""

@@ -37,12 +37,11 @@ from typing import Any, Final
 
 import lmdb
 
-from hive.errors import StoreDamaged, StoreError
+from hive.errors import DAMAGED_HINT, StoreDamaged, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authority import OrgOf, org_in
 from hive.memory.deltas.log import Head
 from hive.protocol.ports import Forget, KeptFork
-from hive.store.errors import DAMAGED_HINT
 from hive.wire.clock import Hlc
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, Inception
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Final, NamedTuple, assert_never
 
-from hive.errors import StateError, StoreDamaged, StoreError
+from hive.errors import DAMAGED_HINT, StateError, StoreDamaged, StoreError
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.joined import Joined
 from hive.memory.deltas.log import Continuation, Head, State, continuation
@@ -40,7 +40,6 @@ from hive.protocol.ports import (
 )
 from hive.protocol.state.digests import ChangedLeaves
 from hive.store.cut_off import CutOffWriter
-from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.blocks import is_block, is_pack, pack_block, pack_position, place_of, row_at
 from hive.store.lmdb.entries import STATE_BYTES, EntryReader, EntryWriter, identity_in, pack_alone
 from hive.store.lmdb.folded_forgets import unfold

@@ -94,11 +94,6 @@ class FirstContact:
         self._pages = cut((own.record, *own.chain))
 
     @property
-    def conversation_count(self) -> int:
-        """How many conversations are kept; a hello without cookie never adds one."""
-        return len(self._table)
-
-    @property
     def counter_floor(self) -> int:
         """The starting value for contacts' send counters. It grows with every handshake."""
         return self._ordinal << _COUNTER_BITS

@@ -104,12 +104,6 @@ class DatagramMachine:
             first = self._renew_at_us
         return None if first is None else MonotonicUs(first)
 
-    @property
-    def state_count(self) -> int:
-        """The number of contacts, handshakes and queued messages: the state an attacker can
-        grow."""
-        return len(self._contacts) + self._first.conversation_count + self._held_count
-
     def contact(self, peer_id: PeerId) -> Contact | None:
         return self._contacts.get(peer_id)
 

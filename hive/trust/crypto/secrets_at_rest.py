@@ -18,7 +18,6 @@ from hive.wire.schema import Part, part
 SALT_BYTES: Final = 16
 NONCE_BYTES: Final = 24
 KEY_BYTES: Final = 32
-BOX_OVERHEAD_BYTES: Final = 16
 STREAM_HEADER_BYTES: Final = 24
 STREAM_OVERHEAD_BYTES: Final = 17
 

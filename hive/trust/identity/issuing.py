@@ -23,7 +23,6 @@ from hive.trust.records import (
     ORG_LIFE_MS,
     SESSION_LIFE_MS,
     AgentRecord,
-    FreshnessRecord,
     IssuerRecord,
     NodeRecord,
     OrgRecord,
@@ -339,30 +338,6 @@ def issue_session(
         capabilities=narrowed(held, held if capabilities is None else capabilities),
         not_before_ms=not_before_ms,
         not_after_ms=not_before_ms + life_ms,
-    )
-    return sign_record(record, signer)
-
-
-def state_freshness(
-    issuer: Signed[IssuerRecord],
-    signer: SigningKey,
-    *,
-    index: int,
-    at_ms: int,
-    revocation_count: int,
-    revocation_root: Digest,
-    epoch_root: Digest,
-) -> Signed[FreshnessRecord]:
-    """Signs a freshness statement: the revocations and policy epochs that an issuer knows now."""
-    record = FreshnessRecord(
-        federation=issuer.record.federation,
-        issuer=issuer.record.inception,
-        issuer_record=issuer.id,
-        index=index,
-        at_ms=at_ms,
-        revocation_count=revocation_count,
-        revocation_root=revocation_root,
-        epoch_root=epoch_root,
     )
     return sign_record(record, signer)
 

@@ -27,7 +27,6 @@ from cryptography.hazmat.primitives.serialization import (
     Encoding,
     NoEncryption,
     PrivateFormat,
-    PublicFormat,
 )
 
 from hive.errors import ConfigError, MalformedFrame
@@ -201,14 +200,6 @@ def verify_leaf(untrusted_der: bytes, record: NodeRecord, issuer_key: PublicKey)
     return name == expected and _validity_of(certificate) == validity
 
 
-def leaf_key_untrusted(untrusted_der: bytes) -> PublicKey:
-    """The public key inside a leaf; raises `MalformedFrame`."""
-    try:
-        return _from_library(_certificate_untrusted(untrusted_der).public_key())
-    except (ValueError, UnsupportedAlgorithm):
-        raise MalformedFrame("the certificate's key has an unknown algorithm") from None
-
-
 def leaf_pem(der: bytes, key: SoftwareKey) -> bytes:
     """Leaf and private key in one PEM, as TLS libraries load them. Secret."""
     private = _private(key).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
@@ -340,14 +331,6 @@ def _to_library(key: PublicKey) -> _AnyPublicKey:
     if key.algorithm == ED25519:
         return ed25519.Ed25519PublicKey.from_public_bytes(key.octets)
     return ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), key.octets)
-
-
-def _from_library(key: object) -> PublicKey:
-    if isinstance(key, ed25519.Ed25519PublicKey):
-        return PublicKey(ED25519, key.public_bytes(Encoding.Raw, PublicFormat.Raw))
-    if isinstance(key, ec.EllipticCurvePublicKey) and isinstance(key.curve, ec.SECP256R1):
-        return PublicKey(P256, key.public_bytes(Encoding.X962, PublicFormat.CompressedPoint))
-    raise ValueError("neither Ed25519 nor P-256")
 
 
 def _from_hex(text: str) -> bytes:

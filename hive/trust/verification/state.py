@@ -200,10 +200,6 @@ class TrustState:
         """The root in force; None before R(0) was admitted."""
         return self._roots.newest
 
-    def newest_root(self) -> Signed[RootRecord] | None:
-        """The root in force, for the `links.Known` protocol."""
-        return self._roots.newest
-
     def appoint_issuers(self, issuers: tuple[bytes, ...]) -> None:
         """Replaces the root's freshness issuers with those of a verified charter, if any."""
         if issuers != self._appointed:

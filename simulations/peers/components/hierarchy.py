@@ -14,10 +14,9 @@ from hive.protocol.membership.cell import scope_of
 from hive.protocol.membership.events import Event, Introduction, Joined, MemberDied, PeerUnknown
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.membership.messages import SIGNED_LABEL, Signed, Standing, Statement
-from hive.protocol.membership.rings import HierarchyConfig
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member, View
-from hive.protocol.settings.membership import SwimConfig
+from hive.protocol.settings.membership import HierarchyConfig, SwimConfig
 from hive.protocol.state.place import Level, Place
 from hive.wire import merkle
 from hive.wire.clock import MonotonicUs, Now

@@ -12,12 +12,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Final
 
-from hive.errors import HiveError, StoreDamaged, StoreError
+from hive.errors import DAMAGED_HINT, HiveError, StoreDamaged, StoreError
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Held, State
 from hive.protocol import events as ev
 from hive.protocol.ports import Row, Summary, Write, is_refused_when_full
-from hive.store.errors import DAMAGED_HINT, full
+from hive.store.errors import full
 from hive.store.memory_store import MemoryStore
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest

@@ -154,7 +154,7 @@ def test_pages_neither_skip_nor_repeat_while_memories_change(hive, space):
 
 
 def test_forget_by_filter_has_a_dry_run_and_a_limit(hive, space, monkeypatch):
-    monkeypatch.setattr(forgetting, "SCAN_COUNT", 2)
+    monkeypatch.setattr("hive.api.erasure.filtering.SCAN_COUNT", 2)
     monkeypatch.setattr(forgetting, "ITEM_COUNT_MAX", 3)
     hive.remember_many([{"text": "Ann's address"}, {"text": "pump"}] * 4, namespace=space)
     preview = hive.forget_matching(prefix=space, contains="ANN", dry_run=True)

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from cli.mcp import briefing
+from cli.mcp.event import Event
 from cli.mcp.given import PROMPT_COUNT_MAX
-from cli.mcp.hooks import Event, read_event
+from cli.mcp.hooks import read_event
 from cli.mcp.installing import Setup, edit
 from hive.node.layout import control_socket
 from tests.support.cli.shell import Laptop

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from hive.importers.files import items_of
+from hive.importers.files import read
 
 NOTES = """# Pumps
 
@@ -28,7 +28,7 @@ The gate code changed.
 
 
 def texts_of(path: Path) -> list[tuple[str, str]]:
-    return [(item.source, item.text) for item in items_of(path, path.name)]
+    return [(item.source, item.text) for item in read(path, path.name).items]
 
 
 def objects(answer):

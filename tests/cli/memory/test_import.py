@@ -18,7 +18,7 @@ from click.testing import CliRunner, Result
 from cli.main import main
 from hive.errors import ConfigError, StateError, StoreError
 from hive.importers.earlier import Marks
-from hive.importers.files import items_of, read_all
+from hive.importers.files import read, read_all
 from hive.importers.model import destination
 from tests.cli.memory.helpers import NOTES
 from tests.support.importers.marks import ask, take
@@ -209,7 +209,10 @@ def test_memories_that_differ_in_a_tag_or_a_nul_alone_are_all_imported(
     with path.open("a") as file:
         file.write('{"text": "a\\u0000b"}\n{"text": "a", "tags": ["c"]}\n')
     with Marks(home / "imports" / "taken.marks") as marks:
-        ask(marks, (item.digest(destination("home", author)) for item in items_of(path, path.name)))
+        ask(
+            marks,
+            (item.digest(destination("home", author)) for item in read(path, path.name).items),
+        )
     assert asked(home, "import", str(path))["imported"] == 2
     assert texts(home) == ["a", "a", "a", "a\0b"]
 

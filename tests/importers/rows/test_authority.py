@@ -7,13 +7,14 @@ from types import SimpleNamespace
 import pytest
 
 from hive import connect
-from hive.importers.earlier.marks import Marks, key_of, marks_file
+from hive.importers.earlier.marks import Marks, key_of
 from hive.importers.files import read
 from hive.importers.model import Item
 from hive.importers.rows.authority import Authority
 from hive.importers.rows.history import History, Kind
 from hive.importers.rows.planning import Action, Event
 from hive.importers.writing import Importer
+from hive.store.import_history import marks_file
 from hive.store.import_log import ImportLogEntry, Stamp, entries_in
 from tests.support.importers.spaces import Space, write
 from tests.support.node.server_world import serving

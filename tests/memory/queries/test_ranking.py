@@ -27,7 +27,6 @@ def test_idf_is_never_negative(one: int, other: int) -> None:
 @pytest.mark.parametrize(
     "wrong",
     [
-        {"rank_offset": 0},
         {"words_weight": -1},
         {"words_weight": 0, "vectors_weight": 0},
         {"candidates_count": 0},

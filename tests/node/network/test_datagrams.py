@@ -17,6 +17,7 @@ from hive.transport.datagrams.events import Arrived, Outgoing, Transmit
 from hive.transport.datagrams.udp import UdpCarrier
 from hive.trust.crypto.boxes import NONCE_BYTES
 from tests.support.node.node_world import Living, federation, found, living, run, until
+from tests.support.protocol.inspection import account_count
 
 UNUSED_KIND = 200
 Recorded = list[tuple[Address, Address, bytes]]
@@ -55,7 +56,7 @@ def state(each: Living) -> tuple[object, ...]:
         sorted(datagrams.machine._contacts.peers()),
         peer.core.quarantine.version,
         sorted(peer.core.connected),
-        peer.core.budgets.account_count,
+        account_count(peer.core.budgets),
     )
 
 

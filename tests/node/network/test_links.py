@@ -20,11 +20,12 @@ from hive.node.network.links import (
 )
 from hive.protocol import events as ev
 from hive.transport.frames import FrameStream, StreamPeer
-from hive.transport.loopback import LoopbackNetwork, LoopbackStreams
 from hive.transport.stream_config import StreamConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception, PeerId, RecordId, peer_id
 from tests.support.node.node_world import run, until
+from tests.support.transport.inspection import accepted_count
+from tests.support.transport.loopback_streams import LoopbackStreams, StreamNetwork
 
 CONFIG = LinkConfig()
 REST_S = CONFIG.rest_after_us / SECOND_US
@@ -42,7 +43,7 @@ def test_a_port_in_use_is_not_chosen_for_streams() -> None:
 class End:
     """One node's links, and the events that they post."""
 
-    def __init__(self, network: LoopbackNetwork, name: bytes, dials=None) -> None:
+    def __init__(self, network: StreamNetwork, name: bytes, dials=None) -> None:
         node, org = Inception(name * 32), Inception(b"o" * 32)
         self.peer, self.node, self.host = peer_id(node, org), node, name.decode()
         self.own = own = StreamPeer(node, org, RecordId(name * 32))
@@ -84,7 +85,7 @@ class End:
 
 async def linked(nursery: trio.Nursery) -> tuple[End, End]:
     """Two ends with a link between them; the first dialled."""
-    network = LoopbackNetwork()
+    network = StreamNetwork()
     here, there = End(network, b"a"), End(network, b"b")
     here.others[there.peer], there.others[here.peer] = there, here
     for end in (here, there):
@@ -118,7 +119,7 @@ def test_small_frames_share_a_write_and_a_large_one_has_its_own(monkeypatch) -> 
 def test_a_link_whose_peer_stays_silent_is_closed() -> None:
     async def main() -> None:
         async with trio.open_nursery() as nursery:
-            network = LoopbackNetwork()
+            network = StreamNetwork()
             here, there = End(network, b"a"), End(network, b"b")
             await nursery.start(there.links.run, [(there.host, 1)])
             stream = await here.carrier.dial((there.host, 1), there.node)
@@ -224,7 +225,7 @@ def test_a_link_with_traffic_in_only_one_direction_stays_open(is_dialler: bool) 
 def test_a_peer_that_keeps_sending_on_a_closing_stream_cannot_block_the_outbox() -> None:
     async def main() -> None:
         async with trio.open_nursery() as nursery:
-            network = LoopbackNetwork()
+            network = StreamNetwork()
             here, there = End(network, b"a"), End(network, b"b")
             babble = LoopbackStreams(network, StreamConfig(), (there.host, 1), there.own)
             await nursery.start(babble.serve, (there.host, 1), _talks_on, nursery)
@@ -252,7 +253,7 @@ async def _talks_on(stream: FrameStream) -> None:
 def test_a_flood_of_keepalives_is_charged_to_its_sender() -> None:
     async def main() -> None:
         async with trio.open_nursery() as nursery:
-            network = LoopbackNetwork()
+            network = StreamNetwork()
             here, there = End(network, b"a"), End(network, b"b")
             flood = LoopbackStreams(network, StreamConfig(), (there.host, 1), there.own)
             await nursery.start(flood.serve, (there.host, 1), _only_listens, nursery)
@@ -268,12 +269,12 @@ def test_a_flood_of_keepalives_is_charged_to_its_sender() -> None:
 def test_a_peer_holds_at_most_one_pending_handshake() -> None:
     async def main() -> None:
         async with trio.open_nursery() as nursery:
-            network = LoopbackNetwork()
+            network = StreamNetwork()
             here, there = End(network, b"a"), End(network, b"b")
             await nursery.start(here.links.run, [(here.host, 1)])
             held = [await there.carrier.dial((here.host, 1), here.node) for _ in range(20)]
             await trio.sleep(1)
-            assert here.carrier.accepted_count == 1
+            assert accepted_count(here.carrier) == 1
             await held[-1].send(b"\0")
             await trio.sleep(1)
             assert here.links.peers == (there.peer,)
@@ -364,7 +365,7 @@ def test_a_relayed_flood_neither_fills_nor_blocks_the_outbox() -> None:
 )
 def test_a_dial_waits_for_a_slot(monkeypatch, meanwhile, news, dial_count):
     async def main():
-        network, dials, dialled = LoopbackNetwork(), trio.CapacityLimiter(1), []
+        network, dials, dialled = StreamNetwork(), trio.CapacityLimiter(1), []
         here, there = End(network, b"a", dials), End(network, b"b")
         dial = here.carrier.dial
         monkeypatch.setattr(here.carrier, "dial", lambda *to: dialled.append(to) or dial(*to))

@@ -22,6 +22,7 @@ from tests.support.node.node_world import (
     settled,
     until,
 )
+from tests.support.transport.inspection import accepted_count
 
 STEP_MS = 5_000
 ROUND_COUNT = 4
@@ -54,7 +55,7 @@ def test_a_write_on_a_resting_link_is_delivered_at_once(tmp_path: Path) -> None:
                 await until(
                     lambda: (
                         not any(
-                            each.node.networking.listener.streams.accepted_count for each in nodes
+                            accepted_count(each.node.networking.listener.streams) for each in nodes
                         )
                     ),
                     "nobody has a stream open here",

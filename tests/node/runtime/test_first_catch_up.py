@@ -5,7 +5,8 @@ import trio
 
 from hive.errors import NotFound
 from hive.node.issuer.enrolment import join
-from hive.node.monitoring.health import is_ready, is_ready_for_reads
+from hive.node.monitoring.currency import is_ready_for_reads
+from hive.node.monitoring.health import is_ready
 from simulations.nodes import operators
 from tests.node.monitoring.federation.helpers import findings
 

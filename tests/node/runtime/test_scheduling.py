@@ -69,7 +69,7 @@ def test_a_slower_request_keeps_frames_paused_longer_after_its_reply(
     precedence.begin()
     precedence.took_frame(2**20, took_us)
     precedence.end(0, took_us)
-    assert precedence.frames_at_us == took_us + kept_us
+    assert frames_at_us(precedence) == took_us + kept_us
 
 
 def test_a_lagging_index_lengthens_the_pause_after_bulk_frames_only() -> None:
@@ -77,7 +77,12 @@ def test_a_lagging_index_lengthens_the_pause_after_bulk_frames_only() -> None:
         precedence = Scheduler()
         precedence.begin()
         precedence.took_frame(size, 0, is_behind=is_behind)
-        return precedence.frames_at_us
+        return frames_at_us(precedence)
 
     assert pause_us(10_000, is_behind=True) == 4 * pause_us(10_000, is_behind=False)
     assert pause_us(5_000, is_behind=True) == pause_us(5_000, is_behind=False)
+
+
+def frames_at_us(scheduler):
+    """The monotonic time at which the last pause ends."""
+    return max(map(scheduler.resumes_at_us, scheduler._pauses), default=0)

@@ -14,13 +14,13 @@ from hive.protocol.events import FrameReceived, Store
 from hive.protocol.machine import Verified, Verify
 from hive.protocol.messages import Deltas, Forks, Records
 from hive.trust.envelope import Signed
-from hive.trust.identity.rotation import rotate_agent
 from hive.trust.records import AgentRecord
 from simulations.peers.world.federation import FOUNDED_MS, Federation
 from tests.protocol.peer_history import AT_MS, HOUR_MS, PEERS, log, observer, pen, tell
 from tests.support.protocol.ingress_gate import Pen
 from tests.support.protocol.peer_federation import EU, found, key
 from tests.support.protocol.peer_world import three
+from tests.support.trust.rotations import rotate_agent
 
 
 def forked(count: int) -> tuple[Federation, Signed[AgentRecord], list[ForkProof]]:

@@ -9,7 +9,6 @@ from hive.memory.proofs.fork import ForkProof, fork_proof
 from hive.protocol.messages import Deltas, Forks, Records
 from hive.trust.envelope import parse_untrusted, sign_record
 from hive.trust.identity.issuing import issue_session
-from hive.trust.identity.rotation import rotate_agent, rotate_node
 from hive.trust.records import SealEntry
 from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.wire.ids import FederationId, Inception
@@ -27,6 +26,7 @@ from tests.protocol.peer_history import (
 )
 from tests.support.protocol.ingress_gate import Pen
 from tests.support.protocol.peer_federation import EU, found, key
+from tests.support.trust.rotations import rotate_agent, rotate_node
 
 
 def rotated() -> tuple[Federation, list[Record], list[Delta], list[Delta], ForkProof]:

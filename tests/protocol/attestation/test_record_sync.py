@@ -11,7 +11,7 @@ from hive.protocol.commands import AdmitRecords
 from hive.protocol.limits.rate_limits import FULL_HEALTH
 from hive.protocol.messages import Records
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.identity.issuing import renew_issuer, state_freshness
+from hive.trust.identity.issuing import renew_issuer
 from hive.trust.identity.rotation import renew_org
 from hive.trust.records import RootKey, RootRecord
 from hive.trust.roots import next_root
@@ -21,6 +21,7 @@ from simulations.peers.world.federation import START_US, Federation
 from tests.protocol.peer_history import PEERS, observer, tell
 from tests.support.protocol.peer_federation import found, key
 from tests.support.protocol.peer_world import three
+from tests.support.trust.statements import state_freshness
 
 NAMES = ("acme", "bell", "corp")
 LATER_MS = START_US // MILLISECOND_US + 60_000

@@ -12,7 +12,6 @@ from hive.protocol.ingress.outcomes import RecordsMissing
 from hive.protocol.messages import Deltas, Forks, Records, WantRecords
 from hive.protocol.ports import Usage
 from hive.trust.identity.issuing import issue_session
-from hive.trust.identity.rotation import rotate_agent
 from hive.trust.verification.state import TrustConfig
 from hive.wire.clock import Now
 from hive.wire.ids import Inception, RecordId
@@ -31,6 +30,7 @@ from tests.protocol.peer_history import (
 from tests.support.protocol.ingress_gate import Pen
 from tests.support.protocol.peer_federation import EU, found, key
 from tests.support.protocol.peer_world import Node, World
+from tests.support.trust.rotations import rotate_agent
 
 
 def restarted(federation: Federation, node: Node) -> Node:

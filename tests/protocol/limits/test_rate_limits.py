@@ -16,6 +16,7 @@ from hive.protocol.messages import Deltas, Records, StatementsWanted, WantRecord
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import Inception, PeerId, peer_id
 from tests.protocol.peer_history import AT_MS, HOUR_MS, PEERS, log, observer, pen, tell
+from tests.support.protocol.inspection import account_count
 from tests.support.protocol.peer_federation import US, found
 from tests.support.protocol.peer_world import Node, World
 
@@ -150,7 +151,7 @@ def test_a_penalised_peers_account_is_not_evicted() -> None:
     for number in range(1, 100):
         place(budgets, peer(number), ACME, f"10.0.{number}.0/24")
     assert budgets.is_shunned(peer(0), at(3))
-    assert budgets.account_count <= 8 + 1 + 8
+    assert account_count(budgets) <= 8 + 1 + 8
 
 
 def test_rate_limit_state_is_dropped_once_a_peer_has_recovered() -> None:
@@ -203,7 +204,7 @@ def test_no_sequence_of_charges_exceeds_burst_plus_refill(
                 place(budgets, peer(number), org, f"10.0.{number % 5}.0/24")
         assert 0 < budgets.health(peer(number)) <= FULL_HEALTH
     assert spent <= 1_000 + 1_000 * now // SECOND_US + 1
-    assert budgets.account_count <= 31 + 2 + 5
+    assert account_count(budgets) <= 31 + 2 + 5
 
 
 def _without_presets() -> dict[str, int]:

@@ -11,9 +11,8 @@ from dataclasses import dataclass, field, replace
 from hive.protocol.machine import Send, Ticked
 from hive.protocol.membership.events import Event, Joined, MemberDied, MemberLeft, PeerUnknown
 from hive.protocol.membership.hierarchy import Hierarchy
-from hive.protocol.membership.rings import HierarchyConfig
 from hive.protocol.membership.swim import Swim
-from hive.protocol.settings.membership import SwimConfig
+from hive.protocol.settings.membership import HierarchyConfig, SwimConfig
 from hive.protocol.state.place import Level, Place
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream

@@ -23,6 +23,7 @@ from hive.wire.ids import Digest, PeerId
 from tests.protocol.membership.helpers import CELLS, MEMBERS, speakers, world
 from tests.protocol.membership.hierarchy_network import HierarchyNetwork
 from tests.protocol.membership.membership_network import SECOND, now_at
+from tests.support.protocol.inspection import cluster_peers
 
 
 @pytest.fixture(scope="module")
@@ -51,7 +52,7 @@ def test_exactly_the_super_peers_of_a_cluster_form_its_ring(settled: HierarchyNe
     for name, node in settled.nodes.items():
         assert node.hierarchy.is_in_ring(Level.CLUSTER) == (name in ring)
     for name in ring:
-        assert settled.named(settled.nodes[name].hierarchy.cluster_peers()) == ring
+        assert settled.named(cluster_peers(settled.nodes[name].hierarchy)) == ring
 
 
 def test_the_region_ring_has_three_representatives_per_cluster(settled: HierarchyNetwork) -> None:
@@ -124,7 +125,7 @@ def test_rings_form_and_no_node_is_declared_dead_under_packet_loss() -> None:
     assert all(node.deaths == [] for node in network.nodes.values())
     ring = speakers(network, 0) | speakers(network, 1)
     for name in ring:
-        assert network.named(network.nodes[name].hierarchy.cluster_peers()) == ring
+        assert network.named(cluster_peers(network.nodes[name].hierarchy)) == ring
 
 
 def test_a_graceful_leave_is_seen_as_left_in_the_cell_and_the_ring() -> None:

@@ -10,6 +10,7 @@ from hive.protocol.membership.statements import StatementHandler
 from hive.protocol.settings.membership import SwimConfig
 from tests.protocol.membership.helpers import LAN, all_see, cell, deaths, tell
 from tests.protocol.membership.membership_network import SECOND, Network
+from tests.support.protocol.inspection import in_standing
 
 
 def test_a_false_accusation_is_refuted_everywhere() -> None:
@@ -72,7 +73,7 @@ def test_accusations_over_the_rate_limit_are_dropped() -> None:
     victims = [node.identity.peer for node in network.nodes.values() if node.identity != liar]
     for peer in victims[1:]:
         tell(network, "n0", liar, liar.says(peer, Standing.SUSPECT, 1))
-    suspects = network.nodes["n0"].swim.view.in_standing(Standing.SUSPECT)
+    suspects = in_standing(network.nodes["n0"].swim.view, Standing.SUSPECT)
     assert len(suspects) == LAN.accusations_burst
     network.run(10 * SECOND)
     assert deaths(network) == 0

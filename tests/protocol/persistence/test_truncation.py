@@ -18,7 +18,6 @@ from hive.protocol.ports import Truncate, Write
 from hive.protocol.state import truncation as log_cuts
 from hive.protocol.state.truncation import CUTS_META, TRUNCATION_BATCH_COUNT
 from hive.store.memory_store import MemoryStore
-from hive.trust.identity.rotation import Rotation, rotate_agent
 from hive.trust.records import AgentRecord, SealEntry
 from hive.wire.ids import Digest
 from hive.wire.schema import Record
@@ -36,6 +35,7 @@ from tests.protocol.peer_history import (
 from tests.support.protocol.ingress_gate import Pen
 from tests.support.protocol.peer_federation import EU, found, key
 from tests.support.protocol.peer_world import Node, World
+from tests.support.trust.rotations import Rotation, rotate_agent
 
 GOOD = 2
 """The number of deltas that the seal keeps."""

@@ -10,14 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hive.protocol.reconciliation.iblt import (
-    PEEL_ROUNDS_MAX,
-    SYMBOL_BYTES,
-    Symbols,
-    Walk,
-    peel,
-    unpack_untrusted,
-)
+from hive.protocol.reconciliation.iblt import PEEL_ROUNDS_MAX, Symbols, Walk, peel, unpack_untrusted
+from hive.protocol.reconciliation.messages import SYMBOL_BYTES
 from hive.protocol.reconciliation.short_ids import Numbers
 from tests.protocol.reconciliation.helpers import items
 

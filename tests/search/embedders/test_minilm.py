@@ -42,7 +42,7 @@ def test_a_folder_needs_no_network_and_a_damaged_graph_is_rebuilt(
     cache, tmp_path, offline, monkeypatch
 ):
     expected = MiniLmEmbedder(None, cache).embed(["otters"])
-    (tmp_path / ENGLISH_MODEL.name).symlink_to(models.model_directory())
+    (tmp_path / ENGLISH_MODEL.name).symlink_to(ENGLISH_MODEL.locate(None))
     offline()
     (graph,) = cache.glob(f"{ENGLISH_MODEL.name}*")
     with pytest.raises(StoreError):

@@ -118,7 +118,7 @@ def test_snapshot_brings_back_the_same_answers(tmp_path: Path, config: VectorsCo
         assert loaded.nearest(query, ["a", "b"], 10) == index.nearest(query, ["a", "b"], 10)
     assert loaded.find(7) is None
     assert loaded.find(8) == index.find(8)
-    assert list(loaded.live_above(398)) == list(index.live_above(398))
+    assert list(live_above(loaded, 398)) == list(live_above(index, 398))
 
 
 def test_loaded_index_goes_on_growing(tmp_path: Path) -> None:
@@ -153,7 +153,7 @@ def test_who_forgets_as_much_as_it_learns_keeps_no_more_than_twice_what_lives(
     for each in (index, loaded):
         assert rows(each, given[970], ["n"], 1) == [971]
         assert sorted(rows(each, given[970], ["n"], 100)) == list(range(951, 1_001))
-        held = [(row, terms) for row, _, terms in each.live_above(0)]
+        held = [(row, terms) for row, _, terms in live_above(each, 0)]
         assert held == [(row, [row] * (row % 3)) for row in range(951, 1_001)]
         assert not each.forget(5)
     index.forget(1_000)
@@ -427,3 +427,11 @@ def test_the_manifest_is_the_json_that_released_versions_write(tmp_path: Path, c
 def test_a_packed_namespace_gets_a_graph_when_a_lower_limit_makes_one_due(tmp_path: Path) -> None:
     index_of(SCANNED, [f"users/{number}" for number in range(16)], 16 * 60).snapshot(tmp_path, "s")
     assert load(tmp_path, GRAPHED)[0].grow_graphs(100) == 60
+
+
+def live_above(index, row_id):
+    """(row id, namespace, terms) of every live row above `row_id`, ascending."""
+    for row, number, slot in index._places.above(row_id):
+        held = index._numbered[number]
+        if held.columns.live[slot]:
+            yield row, held.name, held.columns.terms_of(slot)

@@ -1,3 +1,6 @@
+import runpy
+from pathlib import Path
+
 from hive.server.mcp import catalogue
 
 
@@ -7,4 +10,7 @@ def test_every_read_by_prefix_declares_its_warnings():
 
 
 def test_the_generated_tool_catalogue_is_up_to_date():
-    assert catalogue.FILE.read_text() == catalogue.render(), "run `python docs/generate.py`"
+    generate = runpy.run_path(str(Path(__file__).parents[3] / "docs/generate.py"))
+    assert catalogue.FILE.read_text() == generate["tool_catalogue"](), (
+        "run `python docs/generate.py`"
+    )

@@ -7,8 +7,8 @@ import re
 
 import pytest
 
+from docs.manual_remedies import MANUAL_REMEDIES
 from hive.node.reporting.findings import Code
-from hive.node.reporting.manual_remedies import MANUAL_REMEDIES
 
 MANUAL_LABELS = {code.label for codes in MANUAL_REMEDIES.values() for code in codes}
 INSPECTIONS = (

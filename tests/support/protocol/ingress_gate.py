@@ -46,7 +46,6 @@ from hive.protocol.state.quarantine import Quarantine
 from hive.store.memory_store import MemoryStore
 from hive.trust.crypto.keys import SigningKey
 from hive.trust.envelope import Signed
-from hive.trust.identity.issuing import state_freshness
 from hive.trust.records import AgentRecord, NodeRecord
 from hive.trust.verdicts import Admitted, TrustRefusal
 from hive.trust.verification.state import TrustConfig, TrustState
@@ -56,6 +55,7 @@ from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, PeerId
 from simulations.peers.world.federation import FOUNDED_MS, Federation
 from simulations.peers.world.signatures import SignatureCache
 from tests.support.protocol.peer_federation import EU, found, key
+from tests.support.trust.statements import state_freshness
 
 SENDER = PeerId(b"s" * 20)
 START_MS = FOUNDED_MS + 3_600_000

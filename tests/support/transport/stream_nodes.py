@@ -9,7 +9,6 @@ import trio
 
 from hive.addresses import Address
 from hive.transport.frames import FrameStream, StreamPeer
-from hive.transport.loopback import LoopbackNetwork, LoopbackStreams
 from hive.transport.ports import KnownNode, StreamCarrier
 from hive.transport.stream_config import StreamConfig
 from hive.transport.tls.contexts import TlsContexts
@@ -18,6 +17,7 @@ from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.identity.tls import SoftwareKey, issue_leaf, issuer_anchor, leaf_pem
 from hive.trust.records import DAY_MS, HOUR_MS, IssuerRecord, NodeRecord
 from hive.wire.ids import Inception, RecordId, digest
+from tests.support.transport.loopback_streams import LoopbackStreams, StreamNetwork
 
 START_MS = 1_000 * (2**31)
 """OpenSSL reads the real clock, so test records have very long validity periods."""
@@ -159,7 +159,7 @@ def tls_pair(config: StreamConfig) -> Pair:
 def loopback_pair(config: StreamConfig) -> Pair:
     issuer = Issuer.make(Ed25519Key(bytes(32)))
     one, two = Member.make("one", issuer), Member.make("two", issuer)
-    network = LoopbackNetwork()
+    network = StreamNetwork()
     server = LoopbackStreams(network, config, ("one", 0), one.peer)
     client = LoopbackStreams(network, config, ("two", 0), two.peer)
     return Pair(server, client, one, two, ("one", 0))

@@ -7,13 +7,14 @@ from typing import Any
 
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import Signed, sign_record
-from hive.trust.identity.issuing import make_issuer, org_inception, state_freshness
-from hive.trust.identity.rotation import Rotation, rotate_agent
+from hive.trust.identity.issuing import make_issuer, org_inception
 from hive.trust.records import AgentRecord, IssuerRecord, RootKey, SealEntry
 from hive.trust.revocation import make_revocation
 from hive.trust.roots import next_root
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import FederationId, Inception
+from tests.support.trust.rotations import Rotation, rotate_agent
+from tests.support.trust.statements import state_freshness
 from tests.support.trust.trust_federation import (
     HOLDERS,
     NOW_MS,

@@ -6,6 +6,7 @@ from hive.transport.datagrams.cookies import CookieJar
 from hive.transport.datagrams.events import Arrived, Drop
 from hive.wire.clock import SECOND_US
 from hive.wire.randomness import Stream
+from tests.support.transport.inspection import state_count
 from tests.transport.datagram_world import World, now_at
 from tests.transport.datagrams.attacks_helpers import sent_to
 
@@ -23,7 +24,7 @@ def test_hellos_without_cookie_allocate_nothing_and_are_not_verified() -> None:
         hello = packets.hello(name)
         effects = bob.machine.handle(Arrived(source, hello), now_at(world.now_us + number))
         assert 0 < sent_to(effects, source) * 3 <= len(hello)
-    assert bob.machine.state_count == 0
+    assert state_count(bob.machine) == 0
     assert bob.machine.deadline is None
     assert bob.news == []
 

@@ -22,6 +22,7 @@ from hive.transport.datagrams.events import (
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream
+from tests.support.transport.inspection import state_count
 from tests.transport.datagram_world import KIND, Host, World, now_at
 from tests.transport.datagrams.attacks_helpers import met, recorded_session, replay, sent_to
 
@@ -98,7 +99,7 @@ def test_a_thousand_stalled_handshakes_cause_about_twenty_wakeups_a_second() -> 
         world.now_us, looks = max(world.now_us, deadline), looks + 1
         bob.handle(Ticked())
     assert looks <= 5 * 20
-    assert bob.machine.state_count == bob.config.greeting_count_max
+    assert state_count(bob.machine) == bob.config.greeting_count_max
 
 
 def test_a_year_of_handshakes_does_not_exhaust_the_nonce_counter() -> None:
@@ -153,7 +154,7 @@ def test_a_replayed_handshake_creates_no_contact() -> None:
     for source, sent in alice_sends:
         bob.handle(Arrived(source, sent.datagram))
     assert bob.reached == [alice.peer_id]
-    assert bob.machine.state_count == 0
+    assert state_count(bob.machine) == 0
 
 
 def test_nonces_never_repeat_under_a_key() -> None:
@@ -255,7 +256,7 @@ def test_outgoing_handshakes_are_bounded() -> None:
     alice = world.host("alice", config=DatagramConfig(call_count_max=16))
     for number in range(1_000):
         alice.handle(Dialled(("10.9.9.9", number)))
-    assert alice.machine.state_count == 16
+    assert state_count(alice.machine) == 16
     assert len(alice.unreachable) == 984
 
 
@@ -269,7 +270,7 @@ def test_dialling_many_dead_addresses_does_not_block_a_live_peer() -> None:
     alice.dial(bob)
     world.deliver()
     assert alice.reached == [bob.peer_id]
-    assert alice.machine.state_count <= alice.config.call_count_max + 1
+    assert state_count(alice.machine) <= alice.config.call_count_max + 1
 
 
 def test_handshakes_caused_by_forged_resets_back_off() -> None:
@@ -306,7 +307,7 @@ def test_renewing_an_unchanged_identity_starts_no_handshake() -> None:
 def test_random_bytes_are_dropped_and_counted() -> None:
     world, alice, bob = met()
     stream = Stream(b"seed", "garbage")
-    before = bob.machine.state_count
+    before = state_count(bob.machine)
     sources = (alice.address, ("203.0.113.9", 9), ("2001:db8::1", 9))
     pool = b"".join(stream.bits(256).to_bytes(32, "big") for _ in range(2_048))
     for number in range(100_000):
@@ -314,7 +315,7 @@ def test_random_bytes_are_dropped_and_counted() -> None:
         start = (number * 977) % (len(pool) - 1_300)
         untrusted = bytes((number % 12,)) + pool[start : start + size]
         bob.machine.handle(Arrived(sources[number % 3], untrusted), now_at(world.now_us + number))
-    assert bob.machine.state_count == before
+    assert state_count(bob.machine) == before
     assert bob.heard == []
     assert bob.machine.drops.total() > 50_000
     alice.say(bob, b"still there?")
@@ -341,8 +342,8 @@ def test_mutated_conversations_never_raise_and_stay_bounded(data: st.DataObject)
         receiver = bob if sent.address == bob.address else alice
         receiver.handle(Arrived(source, bytes(datagram[:cut])))
     world.run(40 * SECOND_US)
-    assert alice.machine.state_count <= 1
-    assert bob.machine.state_count <= 1
+    assert state_count(alice.machine) <= 1
+    assert state_count(bob.machine) <= 1
     newcomer = ("203.0.113.9", 9)
     assert sent_to(bob.handle(Arrived(newcomer, packets.hello(bytes(16)))), newcomer)
 

@@ -8,6 +8,7 @@ from hive.transport.datagrams import packets
 from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.datagrams.events import ContactRetired, Dialled, Drop, IdentityRenewed, Transmit
 from hive.wire.clock import SECOND_US
+from tests.support.transport.inspection import state_count
 from tests.transport.datagrams.helpers import can_talk, met, pair
 
 
@@ -23,7 +24,7 @@ def test_both_sides_may_dial_at_once() -> None:
     assert can_talk(world, alice, bob)
     world.run(30 * SECOND_US)
     assert can_talk(world, alice, bob)
-    assert alice.machine.state_count == bob.machine.state_count == 1
+    assert state_count(alice.machine) == state_count(bob.machine) == 1
 
 
 @settings(max_examples=60, deadline=None)
@@ -44,7 +45,7 @@ def test_a_silent_address_is_reported_as_unreachable() -> None:
     alice.handle(Dialled(("10.9.9.9", 1)))
     world.run(DatagramConfig().silence_us)
     assert [news.address for news in alice.unreachable] == [("10.9.9.9", 1)]
-    assert alice.machine.state_count == 0
+    assert state_count(alice.machine) == 0
     assert alice.machine.deadline is None
 
 
@@ -56,7 +57,7 @@ def test_a_refused_chain_makes_no_contact(side: str) -> None:
     world.run(20 * SECOND_US)
     assert bob.reached == []
     assert len(alice.unreachable) == 1
-    assert alice.machine.state_count + bob.machine.state_count == 0
+    assert state_count(alice.machine) + state_count(bob.machine) == 0
 
 
 def test_a_stolen_record_without_its_key_fails_the_handshake() -> None:
@@ -70,7 +71,7 @@ def test_a_stolen_record_without_its_key_fails_the_handshake() -> None:
     thief.dial(bob)
     world.run(20 * SECOND_US)
     assert bob.reached == []
-    assert bob.machine.state_count == 0
+    assert state_count(bob.machine) == 0
 
 
 def test_sending_to_a_restarted_peer_triggers_a_new_handshake() -> None:

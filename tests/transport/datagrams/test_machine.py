@@ -14,6 +14,7 @@ from hive.transport.datagrams.events import (
 )
 from hive.transport.datagrams.packets import PAYLOAD_BYTES_MAX
 from hive.wire.clock import SECOND_US
+from tests.support.transport.inspection import state_count
 from tests.transport.datagram_world import KIND, World
 from tests.transport.datagrams.helpers import can_talk, met, pair
 
@@ -56,7 +57,7 @@ def test_messages_queued_for_an_unreachable_peer_are_dropped() -> None:
     alice.say(bob, b"anybody?")
     world.run(20 * SECOND_US)
     assert [news.peer_id for news in alice.unreachable] == [bob.peer_id]
-    assert alice.machine.state_count == 1
+    assert state_count(alice.machine) == 1
     assert alice.machine.drops[Drop.HELD_TOO_LONG] == 1
 
 
@@ -74,7 +75,7 @@ def test_messages_to_and_from_a_retired_contact_are_dropped() -> None:
     bob.refuses = True
     world.deliver()
     assert bob.heard == alice.heard == []
-    assert bob.machine.state_count == 0
+    assert state_count(bob.machine) == 0
 
 
 def test_the_number_of_contacts_is_bounded() -> None:
@@ -83,7 +84,7 @@ def test_the_number_of_contacts_is_bounded() -> None:
     for number in range(12):
         world.host(f"guest{number}").dial(bob)
         world.deliver()
-    assert bob.machine.state_count == 4
+    assert state_count(bob.machine) == 4
 
 
 def test_replies_go_to_the_last_validated_address() -> None:

@@ -5,6 +5,7 @@ from itertools import pairwise
 from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.datagrams.events import Drop, Greeted
 from hive.wire.clock import SECOND_US
+from tests.support.transport.inspection import state_count
 from tests.transport.datagram_world import World
 from tests.transport.datagrams.helpers import can_talk, pair
 
@@ -50,4 +51,4 @@ def test_an_oversized_record_chain_is_refused() -> None:
     world.run(20 * SECOND_US)
     assert bob.reached == []
     assert bob.machine.drops[Drop.MALFORMED] >= 1
-    assert bob.machine.state_count == 0
+    assert state_count(bob.machine) == 0

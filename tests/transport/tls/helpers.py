@@ -10,6 +10,7 @@ import trio.testing
 from hive.transport.stream_config import StreamConfig
 from hive.transport.tls.streams import TlsStreams
 from hive.trust.crypto.keys import Ed25519Key
+from tests.support.transport.inspection import accepted_count
 from tests.support.transport.stream_nodes import Book, Issuer, Member, book_of, echo, served, tls
 
 ACME = Issuer.make(Ed25519Key(b"a" * 32))
@@ -48,5 +49,5 @@ async def honest(address: Address) -> None:
 
 
 async def until_empty(server: TlsStreams) -> None:
-    while server.accepted_count:
+    while accepted_count(server):
         await trio.lowlevel.checkpoint()

@@ -12,6 +12,7 @@ from hive.transport.frames import FrameStream
 from hive.transport.stream_config import StreamConfig
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import Inception
+from tests.support.transport.inspection import accepted_count
 from tests.support.transport.stream_nodes import Pair, echo, loopback_pair, served, tls_pair
 
 SMALL = StreamConfig(
@@ -146,7 +147,7 @@ def test_connection_slots_are_limited_and_released(make: Make) -> None:
             await pair.client.dial(address, expected)
         for stream in streams:
             await stream.aclose()
-        while pair.server.accepted_count:  # type: ignore[attr-defined]
+        while accepted_count(pair.server):
             await trio.lowlevel.checkpoint()
         await (await pair.client.dial(address, expected)).aclose()
 

@@ -16,13 +16,14 @@ from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from hive.errors import ConfigError, HiveError, TransportError
 from hive.transport.frames import FrameStream
-from hive.transport.loopback import pipe
 from hive.transport.stream_config import StreamConfig
 from hive.transport.tls.contexts import TlsContexts, alpn_of
 from hive.transport.tls.streams import StreamEnd, TlsStreams
 from hive.trust.crypto.keys import Ed25519Key, P256Key
 from hive.trust.identity.tls import issue_leaf, issuer_anchor
 from hive.wire.version import OWN
+from tests.support.transport.inspection import accepted_count
+from tests.support.transport.loopback_streams import pipe
 from tests.support.transport.stream_nodes import Book, Issuer, Member, book_of, echo, served, tls
 from tests.transport.tls.helpers import (
     ACME,
@@ -201,7 +202,7 @@ def test_garbage_on_the_tls_port_ends_that_connection_only(junk: bytes) -> None:
 def test_a_client_that_resets_inside_the_handshake_ends_that_connection_only() -> None:
     async def scene(server: TlsStreams, address: Address) -> None:
         raw = await trio.open_tcp_stream(*address)
-        while not server.accepted_count:
+        while not accepted_count(server):
             await trio.lowlevel.checkpoint()
         raw.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\x00\x00\x00\x00\x00\x00\x00")
         await raw.aclose()

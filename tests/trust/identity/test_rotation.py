@@ -7,8 +7,8 @@ import pytest
 from hive.errors import StateError
 from hive.trust.envelope import sign_record
 from hive.trust.identity.issuing import renew_agent
-from hive.trust.identity.rotation import rotate_issuer, rotate_node, rotate_org
 from hive.trust.records import SealEntry
+from tests.support.trust.rotations import rotate_issuer, rotate_node, rotate_org
 from tests.support.trust.trust_changes import FED, rotated
 from tests.support.trust.trust_federation import NOW_MS, admitted, key, root_signers
 from tests.trust.verification.helpers import CHAIN_A, chain_at

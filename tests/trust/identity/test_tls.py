@@ -5,17 +5,24 @@ from __future__ import annotations
 import dataclasses
 
 import pytest
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519
+from cryptography.hazmat.primitives.serialization import (
+    Encoding,
+    PublicFormat,
+)
 from hypothesis import example, given
 from hypothesis import strategies as st
 
 from hive.errors import ConfigError, MalformedFrame
+from hive.trust.crypto.keys import ED25519, P256, PublicKey
 from hive.trust.identity.tls import (
     LeafName,
     SoftwareKey,
+    _certificate_untrusted,
     certificate_pem,
     issue_leaf,
     issuer_anchor,
-    leaf_key_untrusted,
     leaf_pem,
     read_leaf_untrusted,
     verify_leaf,
@@ -130,3 +137,19 @@ def test_a_leaf_with_a_changed_byte_never_verifies(position: int, value: int) ->
     changed = bytearray(LEAF)
     changed[position] = value
     assert verify_leaf(bytes(changed), RECORD, ISSUER.key) == (bytes(changed) == LEAF)
+
+
+def leaf_key_untrusted(untrusted_der: bytes) -> PublicKey:
+    """The public key inside a leaf; raises `MalformedFrame`."""
+    try:
+        return _from_library(_certificate_untrusted(untrusted_der).public_key())
+    except (ValueError, UnsupportedAlgorithm):
+        raise MalformedFrame("the certificate's key has an unknown algorithm") from None
+
+
+def _from_library(key: object) -> PublicKey:
+    if isinstance(key, ed25519.Ed25519PublicKey):
+        return PublicKey(ED25519, key.public_bytes(Encoding.Raw, PublicFormat.Raw))
+    if isinstance(key, ec.EllipticCurvePublicKey) and isinstance(key.curve, ec.SECP256R1):
+        return PublicKey(P256, key.public_bytes(Encoding.X962, PublicFormat.CompressedPoint))
+    raise ValueError("neither Ed25519 nor P-256")

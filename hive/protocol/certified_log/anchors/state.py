@@ -56,10 +56,6 @@ class Frontier(Application):
         """The latest closed time."""
         return max(self.closed_ms, self._roots().frontier_ms)
 
-    @frontier_ms.setter
-    def frontier_ms(self, at_ms: int) -> None:
-        self.closed_ms = at_ms
-
     def validate(self, command: Command, check: Validation) -> str:
         if self._ledger.is_upgraded:
             return "the upgraded log takes anchor roots instead"

@@ -10,7 +10,7 @@ from cli.operate.status import status_text
 from hive.custody.backup_record import record_backup
 from hive.node import clocks
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
-from hive.node.monitoring.health import is_ready_for_reads
+from hive.node.monitoring.currency import is_ready_for_reads
 from hive.protocol.erasure.receipts import ErasureQuery, Progress
 from simulations.nodes import homes, operators
 

@@ -5,8 +5,9 @@ from functools import partial
 
 import pytest
 
+from hive.node.monitoring.currency import is_ready_for_reads
 from hive.node.monitoring.federation import fleet
-from hive.node.monitoring.health import is_ready, is_ready_for_reads
+from hive.node.monitoring.health import is_ready
 from simulations.nodes.coordination.templates import VOTERS, coordinate_with_three_voters
 from tests.node.monitoring.federation.helpers import findings
 

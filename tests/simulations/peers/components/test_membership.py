@@ -14,6 +14,7 @@ from simulations.peers.components.membership import EVENT, CellWorld, CellWorldC
 from simulations.peers.components.membership_figures import (
     SETTLE_US,
 )
+from tests.support.protocol.inspection import in_standing
 
 pytestmark = pytest.mark.slow
 
@@ -73,7 +74,7 @@ def test_a_replay_of_every_recorded_message_after_a_restart_changes_nothing() ->
     assert [node.swim.view.root() for node in world.nodes[:11]] == before
     assert len(world.deaths) == deaths
     assert all(
-        node.swim.view.in_standing(Standing.DEAD) == (world.nodes[11].introduction.peer,)
+        in_standing(node.swim.view, Standing.DEAD) == (world.nodes[11].introduction.peer,)
         for node in world.nodes[:11]
     )
 
