@@ -170,7 +170,17 @@ def build_of(session_folder):
 
 
 @pytest.fixture
-def release(build_of, request):
+def any_release(monkeypatch):
+    """Lets this process's clients drive a node of an earlier release, which they would refuse."""
+
+    def head(verb, credentials):
+        return {"operation": verb, "token": credentials.token, "as_agent": credentials.agent}
+
+    monkeypatch.setattr("hive.client.requests._head", head)
+
+
+@pytest.fixture
+def release(build_of, request, any_release):
     """The oldest release as a `Build`. Parametrize it indirectly with a commit for another."""
     return build_of(getattr(request, "param", releases.PROTOCOL_4))
 

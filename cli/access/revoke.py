@@ -68,8 +68,7 @@ def revoke(
     node that runs this command. NAME may be a label from `hive peers`, such as `web#1f0c9a2e`.
     Revoking a node as compromised cancels the reusable invite with which it joined.
     """
-    # Omit unused arguments, which an older node would reject.
-    kept: dict[str, Any] = {"keep": list(keep)} if keep else {}
+    kept: dict[str, Any] = {"keep": list(keep)}
     kept |= {"wait_s": wait} if wait else {}
     with session.online_client() as client:
         if not yes:

@@ -1,6 +1,7 @@
-"""Whether a running node has the code that is installed now. A node outlives an upgrade.
+"""Whether a running node has the code that is installed now, and whether it may be replaced.
 
-Checkouts between two releases share a version number, so a build is identified by its source files.
+Every client refuses a node of an earlier release (`hive.node.outdated`). Checkouts between two
+releases share a version number, so here a build is identified by its source files.
 """
 
 from __future__ import annotations
@@ -10,14 +11,14 @@ import os
 import re
 import zlib
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import hive
 from hive.custody.folder import UNLOCK_FILE
 from hive.errors import ConfigError, HiveError
+from hive.node.outdated import RESTART_HINT as RESTART_HINT
 
 FILE, PID_FILE = "node.build", "node.pid"
-RESTART_HINT: Final = "the node still runs an earlier release: `hive down`, then `hive up --detach`"
 
 
 class Build(NamedTuple):
@@ -58,7 +59,7 @@ def outdated(home: Path) -> Build | None:
         running = Build(*json.loads((home / FILE).read_bytes()))
     except (OSError, ValueError, TypeError):
         running = None
-    if running is None or running.pid != pid:  # a release that recorded no build
+    if running is None or running.pid != pid:  # it recorded no build
         return Build(pid, 0, 0, False)
     return None if running.checksum == installed().checksum else running
 
@@ -115,11 +116,9 @@ def _command_line(pid: int) -> bytes:
 
 
 def is_unknown_to_node(error: HiveError) -> bool:
-    """Whether the node refused an operation or an argument that this release has."""
+    """Whether the node refused an operation or an argument that this release has.
+
+    It only selects the hint, for a node at a URL or of another checkout of this release.
+    """
     pattern = r"unknown operation|\w+: (?:\S+ )?unknown argument"
     return isinstance(error, ConfigError) and re.match(pattern, str(error)) is not None
-
-
-def is_broken_by_upgrade(error: HiveError, home: Path) -> bool:
-    """A node imports operations on first use, so an upgrade in place mixes two releases."""
-    return str(error).startswith("internal error") and outdated(home) is not None

@@ -9,9 +9,7 @@ import click
 
 from hive.api.calls.member_names import Among, member_names
 from hive.client.client import Client
-from hive.errors import ConfigError
 
-from .builds import is_unknown_to_node
 from .output import plain
 
 
@@ -30,12 +28,7 @@ class AskingClient(Client):
         return super().call(verb, **arguments)
 
     def _resolve(self, argument: str, name: str, among: Among) -> str:
-        try:
-            members = super().call("namesakes", name=name, among=among)["members"]
-        except ConfigError as error:
-            if not is_unknown_to_node(error):
-                raise
-            return name  # the running node is of an earlier release
+        members = super().call("namesakes", name=name, among=among)["members"]
         if len(members) < 2:
             return name
         chosen = _choose(name, members, "the successor" if argument == "to" else "meant")

@@ -81,9 +81,9 @@ def access(session: Session, namespace: str) -> None:
     """List the organisations, nodes and agents that can read a namespace."""
     found = session.call("audit_access", namespace=namespace)
     orgs = [(x["org_name"], ", ".join(x["roles"]), x["namespace"]) for x in found["orgs"]]
-    nodes = [  # a node before release 0.7 lists only active nodes
-        (whose(node["node_name"], node["org_name"]), node["region"], node.get("state", "active"))
-        for node in (*found["nodes"], *found.get("former_nodes", ()))
+    nodes = [
+        (whose(node["node_name"], node["org_name"]), node["region"], node["state"])
+        for node in (*found["nodes"], *found["former_nodes"])
     ]
     agents = [
         (

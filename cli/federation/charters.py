@@ -148,8 +148,7 @@ def _report(session: Session, file: CharterFile, position: dict[str, Any]) -> No
 def _export(session: Session, first: int, last: int) -> tuple[list[bytes], int]:
     """The lines of a log or segment, and the number of its entries."""
     with session.client() as client:
-        # A node of an earlier release knows neither argument.
-        bounds = {"first": first, "last": last} if (first, last) != (1, 0) else {}
+        bounds = {"first": first, "last": last}
         page = client.call("governance_export", **bounds)
         lines = [LOG_TITLE, *page["header"].encode().splitlines()]
         done, last = first - 1, page["count"]

@@ -7,12 +7,9 @@ from typing import Any
 
 import click
 
-from hive.errors import ConfigError
-
 from ..access.revoke import WAIT
-from ..common.builds import RESTART_HINT, is_unknown_to_node
 from ..common.command import command
-from ..common.flags import warn, warn_ignored
+from ..common.flags import warn_ignored
 from ..common.inputs import DELTA_ID, NAMESPACE
 from ..common.output import entries
 from ..common.session import Session
@@ -92,14 +89,8 @@ def expel(session: Session, name: str, reason: str, wait: int | None, yes: bool)
     """
     options = {"wait_s": wait} if wait else {}
     if not yes:
-        try:
-            plan = session.call("org_expel", name=name, reason=reason, dry_run=True, **options)
-        except ConfigError as error:
-            if not is_unknown_to_node(error):
-                raise
-            warn(f"there is no preview, because {RESTART_HINT}")
-        else:
-            session.say("\n".join(plan["effects"]))
+        plan = session.call("org_expel", name=name, reason=reason, dry_run=True, **options)
+        session.say("\n".join(plan["effects"]))
         session.confirm(f"Expel {name} from the federation? This cannot be undone.")
     done = session.call("org_expel", name=name, reason=reason, **options)
     report(session, done)

@@ -65,7 +65,7 @@ def renew_at_node(
         known = client.call("org_records")
         founded = _followed(keyring, known)
         issuer = renewed_issuer(founded, keyring, present_ms())
-        if issuer.record.inception.hex() in known.get("revoked", ()):  # an older node omits the key
+        if issuer.record.inception.hex() in known["revoked"]:
             raise NotPermitted("this issuer was revoked", hint=ENROL_ANEW)
         _admit(client, [issuer.to_bytes()])
         data = _issuer_shown(issuer, founded)

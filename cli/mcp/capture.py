@@ -12,13 +12,13 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
 
+from hive.batches import batched_by_size
 from hive.client.client import connect
-from hive.errors import ConfigError, HiveError, StateError
+from hive.errors import HiveError, StateError
 from hive.node.hosts.capture_failures import Capture, clear_failure, failures, record_failure
 from hive.node.hosts.repositories import repository_of
 from hive.node.ownership import require_owner
 
-from ..common.builds import RESTART_HINT, is_unknown_to_node
 from ..common.session import Session
 from .claude_code import visited_folders
 from .connection import LocalNode, agent_options
@@ -72,12 +72,7 @@ def capture(session: Session, agent: str, folder: str, transcript: Path) -> None
 
 def send(session: Session, agent: str, project: str, items: list[dict[str, Any]]) -> str:
     """Returns the namespace. Without items, it only checks that the node would accept them."""
-    try:
-        done = session.call("capture", items=items, project=project, author=agent)
-    except ConfigError as error:
-        if is_unknown_to_node(error):
-            error.hint = RESTART_HINT
-        raise
+    done = session.call("capture", items=items, project=project, author=agent)
     session.warn(done)
     return str(done["namespace"])
 
@@ -100,8 +95,7 @@ def _capture(session: Session, wanted: Capture) -> None:
     with connect(session.home, **agent_options(agent)) as client:
         visited = filter(os.path.isdir, visited_folders(Path(wanted.transcript)))
         projects = [
-            open_project(client, repository_of(folder), session.home)
-            for folder in (wanted.folder, *visited)
+            open_project(client, repository_of(folder)) for folder in (wanted.folder, *visited)
         ]
         project = next((each for each in projects if each.is_off), projects[0])
         agent = agent or client.call("destination")["author"]  # a token may name it
@@ -145,9 +139,6 @@ def _fork_time_ms(transcript: Path) -> int:
 
 
 def _batches(items: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
-    first = size = 0
-    for end, item in enumerate(items, 1):
-        size += len(str(item).encode())
-        if end in (len(items), first + BATCH_COUNT_MAX) or size >= BATCH_BYTES_MAX:
-            yield items[first:end]
-            first, size = end, 0
+    return batched_by_size(
+        items, lambda item: len(str(item).encode()), BATCH_BYTES_MAX, BATCH_COUNT_MAX
+    )

@@ -84,7 +84,7 @@ def export(
             raise DeltaTooLarge(
                 "the export does not fit in one bundle", hint="write to files instead: `-o FILE`"
             )
-        below = first.get("below", [])  # an older node omits this key
+        below = first["below"]
         made = [_written(output, first, int(bool(first.get("next"))))]
         with reporting_progress(lambda: f"the export stopped after {made[-1]['file']}"):
             for number, part in enumerate(parts, 2):
@@ -169,7 +169,7 @@ def _say_scope(
 
 
 def _parts(client: Client, ids: list[str], namespace: str | None) -> Iterator[dict[str, Any]]:
-    """Yields the bundles of an export. An older node returns only one."""
+    """Yields the bundles of an export."""
     made = client.call("bundle", ids=ids, namespace=namespace)
     yield made
     while place := made.get("next"):

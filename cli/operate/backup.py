@@ -65,6 +65,5 @@ def backup(
 def _back_up(session: Session, directory: Path, allow_damage: bool) -> dict[str, Any]:
     from hive.node.inventory.files import backing_up_files
 
-    options = {"allow_damage": True} if allow_damage else {}  # unknown to an older node
     with backing_up_files(session.home, directory):
-        return session.call("backup", path=str(directory.absolute()), **options)
+        return session.call("backup", path=str(directory.absolute()), allow_damage=allow_damage)

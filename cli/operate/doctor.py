@@ -42,7 +42,7 @@ def doctor(session: Session) -> None:
     if session.is_node_running() and builds.outdated(session.home):
         found["findings"].append(_restart_finding())
     found["findings"] += map(_tilde_finding, _homes_in_tilde_folders(session.home))
-    for finding in found["findings"]:  # a node of an earlier release does not rank them
+    for finding in found["findings"]:  # the node has ranked only its own
         finding.setdefault("harm", harm_of(finding))
     session.say(_verdict(found))
     session.emit(found, _sections(found["findings"]))
@@ -84,7 +84,7 @@ def _restart_finding() -> Finding:
     from hive.node.reporting.findings import Code
 
     return Code.RESTART_NEEDED.finding(
-        cause="The node runs another release of hive than this command.",
+        cause="The node runs another build of hive than this command.",
         remedy="Restart it: `hive down`, then `hive up --detach`, or restart its service.",
     )
 

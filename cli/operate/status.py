@@ -211,7 +211,7 @@ def _replication(namespaces: list[_Report]) -> str:
     ranked = sorted(namespaces, key=lambda row: (not row["at_risk"], -row["lag_ms"]))
     for each in ranked[:NAMESPACE_COUNT_MAX]:
         waiting = f"{each['at_risk']:,}"
-        other_orgs = each.get("orgs_without_known_nodes")  # an older node does not report them
+        other_orgs = each["orgs_without_known_nodes"]
         if each["at_risk"] and each["holders"] == 1 and not other_orgs:
             waiting += " (no other holder is known)"
         elif each["at_risk"]:

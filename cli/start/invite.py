@@ -176,14 +176,10 @@ def invite(
             hours=hours,
         )
     else:
-        only_new: dict[str, Any] = {"writer": True} if writer else {}  # an older node refuses it
-        if uses > 1:
-            only_new["uses"] = uses
         if standby:
             from .standby import make_laptop_reachable
 
             make_laptop_reachable(session)
-            only_new["standby"] = True
         made = session.call_node(
             "invite",
             name=name,
@@ -193,7 +189,9 @@ def invite(
             cell=cell or "",
             capabilities=[{**each, "assertions": list(assertions)} for each in allowed],
             hours=hours,
-            **only_new,
+            writer=writer,
+            standby=standby,
+            uses=uses,
         )
     if output is not None:
         write_once(output, made["invite"].encode("ascii"), mode=0o600)

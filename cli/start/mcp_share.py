@@ -107,12 +107,12 @@ def off(session: Session, undo: bool) -> None:
     """
     from hive.node import clocks
 
-    from ..mcp.projects import current_repository, switch_project
+    from ..mcp.projects import current_repository
     from .reachability import ensure_running
 
     repository = current_repository()
     ensure_running(session)
-    found = switch_project(session, repository, is_off=not undo)
+    found = session.call("project_switch", is_off=not undo, repository=repository.as_argument())
     if undo:  # a message that is dated only to this second would count as said while off
         time.sleep(1 - clocks.read().wall_us / 1e6 % 1)
     session.emit(found, f"hive is {'on' if undo else 'off'} in {repository.name}.")

@@ -15,7 +15,7 @@ from hive.addresses import format_address
 from hive.api.admin.moving import Survey
 from hive.client.client import connect
 from hive.custody.passphrase import Passphrase
-from hive.errors import ConfigError, HiveError, StateError
+from hive.errors import HiveError, StateError
 from hive.federation.invites import OrgInvite, parse_invite
 from hive.memory.namespaces import COMMONS
 from hive.moving.plan import Offer, Plan
@@ -232,13 +232,7 @@ def _finish_again(
 
 def _survey(session: Session, passphrase: Passphrase | None) -> Survey:
     with connect(session.home, passphrase) as client:
-        try:
-            if "is_personal" in (survey := client.call("move_survey")):
-                return cast("Survey", survey)
-        except ConfigError as error:
-            if "unknown operation" not in str(error):
-                raise
-    raise StateError("the running node is of an earlier release", hint="run `hive down` first")
+        return cast("Survey", client.call("move_survey"))
 
 
 def _report(plan: Plan, switch: Switch) -> dict[str, Any]:

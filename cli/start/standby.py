@@ -87,7 +87,7 @@ def promote(session: Session, invite: str, *, is_up: bool, is_dry_run: bool) -> 
         return
     was_running = session.is_node_running()
     if was_running:
-        ensure_running(session)  # replaces a node that a host started with an earlier release
+        ensure_running(session)  # replaces an outdated node that a host started
     done = session.call("issuer_standby", invite=invite)
     if changed := ", ".join(done["changed_settings"]):
         session.say(f"Took these settings from the inviter: {changed}.")

@@ -56,9 +56,7 @@ def to_problem(error: HiveError, status: int | None = None) -> dict[str, Any]:
 def from_plain(plain: Mapping[str, Any]) -> HiveError:
     """The exception that `to_plain` or `to_problem` described."""
     error = _exception(plain)
-    # Release 0.8 and older send no `retryable`, and a `StateError` if the control socket is full.
-    assumed = error.is_retryable or "connected clients" in str(error)
-    if plain.get("retryable", assumed) != error.is_retryable:
+    if plain.get("retryable", error.is_retryable) != error.is_retryable:
         error.is_retryable = not error.is_retryable
     return error
 

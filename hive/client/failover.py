@@ -103,9 +103,9 @@ class _Rotation(Generic[L]):
 
     @contextmanager
     def _catching_up(self, link: L, barrier: Mapping[str, Any]) -> Iterator[None]:
-        """An earlier release or a token that cannot read refuses the barrier. The call goes on."""
+        """A token that cannot read refuses the barrier. The call goes on."""
         try:
-            with suppress(ConfigError, NotPermitted):
+            with suppress(NotPermitted):
                 yield
                 with self._lock:
                     for id in barrier["must_see"]:

@@ -14,6 +14,7 @@ from typing import Any, Final, TypeAlias
 from hive.api.errors import from_plain
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
+from hive.node.outdated import NOT_A_REQUEST, RELEASE, OutdatedNode
 
 Token: TypeAlias = str | Callable[[], str]
 """A bearer token. For a URL, also a function that is called for each request, as JWTs expire."""
@@ -79,16 +80,22 @@ def with_plain_times(value: Any, depth: int = 24) -> Any:
 
 def request_line(verb: str, arguments: Mapping[str, Any], credentials: Credentials) -> bytes:
     """A request of the control socket, as `hive.server.control` describes it."""
-    restricted = {"operation": verb, "token": credentials.token, "as_agent": credentials.agent}
-    head = {"verb": verb} if credentials == AS_OPERATOR else restricted
-    return to_json(verb, {**head, "arguments": dict(arguments)}) + b"\n"
+    return to_json(verb, {**_head(verb, credentials), "arguments": dict(arguments)}) + b"\n"
+
+
+def _head(verb: str, credentials: Credentials) -> dict[str, Any]:
+    head = {"call": verb, "release": RELEASE}
+    if credentials != AS_OPERATOR:
+        return head | {"token": credentials.token, "as_agent": credentials.agent}
+    return {"verb": verb} if verb == "stop" else head
 
 
 def parse_response(line: bytes) -> dict[str, Any]:
     """The result in a response of the control socket; raises the node's error."""
     response = _from_json(line)
     if "error" in response:
-        raise from_plain(response["error"])
+        error = from_plain(response["error"])
+        raise OutdatedNode() if str(error) == NOT_A_REQUEST else error
     result: dict[str, Any] = response["ok"]
     return result
 

@@ -28,7 +28,7 @@ OUTAGE_S_MAX: Final = 600
 STREAM_SILENCE_S: Final = 45
 """Three missed heartbeats end a stream."""
 STREAM_ATTEMPTS: Final = 2
-"""After so many streams in a row without a page, an earlier release or a proxy is assumed."""
+"""After so many streams in a row without a page, a buffering proxy is assumed."""
 STREAM_RETRY_S: Final = 60
 STREAM_RETRY_S_MAX: Final = 3_600
 """A watch that polls tries a stream again after a pause that doubles between these bounds.

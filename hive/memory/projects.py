@@ -71,7 +71,6 @@ class Project(NamedTuple):
     def from_result(cls, result: Mapping[str, Any]) -> Project:
         """From the result of the operation `project`."""
         given = {name: result[name] for name in cls._fields if name in result}
-        given.setdefault("is_paused", bool(result.get("notice")))  # from a node of release 0.7
         lists = ("other_names", "left", "read_names", "uncopied", "former_personal")
         return cls(**given | {name: tuple(given.get(name, ())) for name in lists})
 

@@ -44,14 +44,7 @@ def control_socket(home: Path) -> Path:
 
     Raises `StoreError` if another user made that folder, whose name can be guessed.
     """
-    path = _socket_of(Path(os.path.realpath(home)))
-    if os.path.exists(path):
-        return path
-    unresolved = _socket_of(home.absolute())  # where a node of an earlier release listens
-    return unresolved if os.path.exists(unresolved) else path
-
-
-def _socket_of(home: Path) -> Path:
+    home = Path(os.path.realpath(home))
     direct = home / "control.sock"
     if len(os.fsencode(direct)) <= _SOCKET_PATH_MAX:
         return direct

@@ -456,21 +456,13 @@ STORE_FAILED = _reason(
 
 REASONS: Final = {reason.code: reason for reason in _all}
 
-_WITH_STEP: Final = re.compile(r"refused at step \d+: (\w+)")
 _CODE: Final = re.compile(r" \(([a-z]+(?:_[a-z]+)+)\)| \(([a-z]+)\)(?=[;.]|$)")
 
 
 def without_codes(message: str) -> str:
-    """A message for a person or a model.
-
-    A refusal's message ends with its code, which is removed. Nodes before release 0.12 send only
-    the step and the code, which are replaced by the cause.
-    """
-
-    def cause(found: re.Match[str]) -> str:
-        return Refusal(REASONS[found[1]]).explanation if found[1] in REASONS else found[0]
+    """A message for a person or a model, without the code that ends a refusal."""
 
     def kept(found: re.Match[str]) -> str:
         return "" if (found[1] or found[2]) in REASONS else found[0]
 
-    return _WITH_STEP.sub(cause, _CODE.sub(kept, message))
+    return _CODE.sub(kept, message)

@@ -1,9 +1,9 @@
 """Serves the operations on a Unix socket in the node's home, one JSON object per line.
 
-A request is `{"verb": …, "arguments": {…}}` and the response `{"ok": …}` or `{"error": …}`. Only
-the owner of the home can open the socket, so the caller is the operator. A client restricts itself
-to one agent with `"token"` or `"as_agent"`. It then writes `"operation"` in place of `"verb"`, so
-that a version 0.1 node rejects the request instead of running it unrestricted.
+A request is `{"call": …, "release": …, "arguments": {…}}` and the response `{"ok": …}` or
+`{"error": …}`. `hive.node.outdated` explains `release`; a client without it writes `verb` or
+`operation` in place of `call`. Only the owner of the home can open the socket, so the caller is the
+operator. A client restricts itself to one agent with `"token"` or `"as_agent"`.
 
 An error has `type`, the more specific `code`, `message`, `hint`, `reason` and `step`. `has_line`
 marks a message that starts with a line number of the submitted policy.
@@ -38,6 +38,7 @@ from hive.errors import HiveError, MalformedFrame, StateError, StoreError, Trans
 from hive.node.concurrency.connections import Use
 from hive.node.concurrency.turns import Patience
 from hive.node.node import Node
+from hive.node.outdated import NOT_A_REQUEST, RELEASE
 from hive.server.hangup import has_hung_up, is_readable, unless_gone
 from hive.server.pending import PendingClients
 
@@ -58,7 +59,6 @@ LAST_ANSWERS_S: Final = 2
 
 async def serve(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
     """Accepts control connections until cancelled; who asked before that still has an answer."""
-    node.home.socket.unlink(missing_ok=True)  # stale, and perhaps at an earlier release's path
     path = node.home.socket
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     path = node.home.socket  # its folder is there now: is it ours?
@@ -274,12 +274,15 @@ class _Session:
 
 
 def _parse(api: Api, line: bytes) -> _Request:
-    malformed = MalformedFrame("not a control request", hint="use the hive client")
+    malformed = MalformedFrame(NOT_A_REQUEST, hint="use the hive client")
     try:
         request = json.loads(line)
-        name = request["operation" if "operation" in request else "verb"]
-    except (ValueError, KeyError, TypeError, RecursionError):
+        name = request.get("call", request.get("operation", request.get("verb")))
+        is_of_later_release = request.get("release", RELEASE) > RELEASE
+    except (ValueError, AttributeError, TypeError, RecursionError):
         raise malformed from None
+    if name is None or is_of_later_release:
+        raise malformed
     token, agent = request.get("token"), request.get("as_agent")
     if not (isinstance(token, str | None) and isinstance(agent, str | None)):
         raise malformed

@@ -10,7 +10,6 @@ import pytest
 from hive import (
     AsyncClient,
     ConfigError,
-    MalformedFrame,
     NotFound,
     NotPermitted,
     StateError,
@@ -162,13 +161,3 @@ def test_bad_url_settings_raise_a_hive_error(url, options, error):
         url = url.format(f"127.0.0.1:{unserved.getsockname()[1]}")
         with pytest.raises(error), connect(url, **options) as hive:
             hive.capabilities()
-
-
-@pytest.mark.slow
-def test_a_node_of_an_earlier_release_rejects_a_restricted_client(released_federation, release):
-    released_federation.start("acme", release)
-    home = released_federation.home("acme")
-    with connect(home, opens_store=False) as hive:
-        assert hive.status()
-    with connect(home, agent="", opens_store=False) as hive, pytest.raises(MalformedFrame):
-        hive.status()

@@ -182,7 +182,7 @@ def test_a_watch_that_polls_tries_a_stream_again_ever_less_often(monkeypatch):
     [
         ResourceError("overloaded"),
         StoreError("Postgres is starting"),
-        from_plain({"code": "StateError", "message": "too many connected clients"}),
+        from_plain({"code": "StateError", "message": "too many clients", "retryable": True}),
     ],
 )
 def test_a_watch_keeps_asking_a_full_node_for_a_stream(error):

@@ -21,6 +21,7 @@ def require_one_service(pool, step, orders):
             assert orders.setdefault(key, body["id"]) == body["id"]
 
 
+@pytest.mark.usefixtures("any_release")
 def test_a_rolling_upgrade_and_rollback_fail_no_call(build_of, tmp_path, pytestconfig):
     require(pytestconfig, "haproxy")
     old = build_of(list(RELEASES)[-1]).path

@@ -6,15 +6,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from hive.errors import ConfigError
 from hive.memory.projects import UNNAMED_ORG
 from hive.memory.sharing import State
 from hive.node.hosts.repositories import Repository
 from hive.wire.clock import iso_time
 
-from ...common.builds import is_unknown_to_node
 from ...common.session import Session
-from ..reachability import restart_with
 
 STAYS_PRIVATE: Final = "Not shared: your personal memories, conversations and other projects."
 CLAIMS_STAY: Final = "Claims do not move with the project; --dry-run shows how to use them there."
@@ -51,15 +48,6 @@ class Sharing:
         return not self.is_dry_run
 
     def status(self) -> dict[str, Any]:
-        """Restarts a node of an earlier release, which would not take all memories along."""
-        try:
-            if "state" in (status := self.call("project_status")):
-                return status
-        except ConfigError as error:
-            if not is_unknown_to_node(error):
-                raise
-        self.session.say("Restarting the node, which runs an earlier release.")
-        restart_with(self.session, {})
         return self.call("project_status")
 
     def report(self, status: Status) -> None:

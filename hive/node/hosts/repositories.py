@@ -59,7 +59,7 @@ class Repository(NamedTuple):
     """With its ssh alias unresolved. Empty if that is `origin`."""
 
     def as_argument(self) -> dict[str, Any]:
-        """Without empty fields, which a node of an earlier release may not know."""
+        """Without empty fields."""
         return {name: value for name, value in self._asdict().items() if value}
 
     def has_origin(self, digest: str) -> bool:

@@ -51,6 +51,4 @@ def test_a_refusal_gives_its_cause_without_its_step_or_code() -> None:
     error = error_of(Refusal(NOT_FRESH, "no answer from acme"))
     assert str(error).endswith("(not_fresh)")
     assert Failure(error).message == f"{cause}: no answer from acme"
-    of_older_node = Refused("not_fresh", 8, message="refused at step 8: not_fresh (no answer)")
-    assert Failure(of_older_node).message == f"{cause} (no answer)"
     assert "of_a_later_release" in Failure(Refused("of_a_later_release", 8)).message

@@ -1,7 +1,6 @@
 """`hive mcp --project` with a folder that names no project, as Cursor may start it."""
 
 import json
-from pathlib import Path
 
 import anyio
 import pytest
@@ -19,7 +18,7 @@ def use(served, folder, roots, tool, profile="lean", **arguments):
         return served.operator.call(name, **given), org
 
     org = served.operator.capabilities()["org_id"]
-    workspace = _workspace(str(folder), Path(served.home))
+    workspace = _workspace(str(folder))
     box = Toolbox(backend, profile, None, lambda _: "", recorded(), workspace)
     return trio.run(box.call, None, box.tools[f"memory_{tool}"], arguments, list(map(str, roots)))
 

@@ -1,7 +1,6 @@
 """A node that outlives an upgrade."""
 
 import json
-import os
 from contextlib import closing
 from unittest.mock import Mock
 
@@ -10,7 +9,6 @@ import pytest
 from cli.common import builds
 from cli.common.new_node import start_node
 from cli.common.session import Session
-from cli.mcp import briefing
 from cli.mcp.connection import LocalNode
 from hive.errors import HiveError
 from tests.support.cli.shell import Laptop
@@ -99,12 +97,3 @@ def test_hosts_replace_a_plain_detached_node_of_their_home(
     monkeypatch.setattr(builds, "_command_line", lambda _: f"hive up --home /h {options}".encode())
     assert builds.is_replaceable(tmp_path) == is_replaced
     assert builds.detached_pid(tmp_path) is None  # that process has another home
-
-
-def test_a_hook_advises_a_restart_if_an_outdated_node_fails(tmp_path, monkeypatch):
-    (tmp_path / builds.PID_FILE).write_text(f"{os.getpid()}\n")
-    error = HiveError("internal error: ImportError", hint="see the node's log")
-    monkeypatch.setattr(briefing, "_fetch", Mock(side_effect=error))
-    with pytest.raises(HiveError) as raised:
-        briefing.fetch(Session(tmp_path, False, None), "", None, 100)
-    assert raised.value.hint == builds.RESTART_HINT

@@ -21,7 +21,7 @@ from tests.support.hosts.repositories import repository
 
 @pytest.fixture
 def name_of(served):
-    return lambda at: open_project(served.operator, repository_of(str(at)), served.home).name
+    return lambda at: open_project(served.operator, repository_of(str(at))).name
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.mcp.projects import open_project
 from cli.start.sharing.accepting import _require_same_repository
 from hive.errors import ConfigError
 from hive.node.hosts import git
@@ -124,15 +123,6 @@ def test_a_namespace_with_the_folders_name_is_read_and_never_shared(in_world, tm
         await world.settle()
         assert world.files_containing("bell-1", "zqwork")
         assert not world.files_containing("bell-1", "zqdiagnosis")
-
-
-def test_a_node_of_release_6_is_asked_with_its_own_digest(served):
-    def call(operation, repository):
-        if "former_origins" in repository:  # refused as any unknown field is
-            repository |= {"unknown": ""}
-        return served.operator.call(operation, repository=repository)
-
-    assert open_project(SimpleNamespace(call=call), ANN, served.home).name == "notes-old"
 
 
 def test_a_clone_keeps_its_project_on_another_ssh_route_but_not_with_another_url(tmp_path, user):

@@ -16,6 +16,6 @@ def test_without_git_the_server_starts_and_its_tools_refuse(user, monkeypatch):
     monkeypatch.setenv("PATH", str(user))
     monkeypatch.setattr(os, "defpath", str(user))
     assert repository_of(str(user)) is None
-    workspace = _workspace(str(repository(user / "api", URL)), user)
+    workspace = _workspace(str(repository(user / "api", URL)))
     with pytest.raises(UnreadableRepository, match="cannot run git"):
         trio.run(workspace.find_project, None)

@@ -75,7 +75,7 @@ class Person(Laptop):
             return client.call(operation, **given), client.capabilities()["org_id"]
 
         async def find(call):
-            return await open_project_async(call, repository_of(str(self.clone(name))), self.home)
+            return await open_project_async(call, repository_of(str(self.clone(name))))
 
         with connect(self.home, agent="codex") as client:
             box = Toolbox(backend, "lean", None, lambda _: "", recorded(), Workspace(find, True))
