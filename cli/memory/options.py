@@ -151,7 +151,7 @@ queue_option = click.option(
 
 
 def given(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Drops unset options, so that a node of an earlier version accepts the call."""
+    """Drops unset options, so that the operation's defaults apply."""
     return {
         name: value
         for name, value in options.items()
@@ -160,7 +160,7 @@ def given(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def shown(hit: Mapping[str, Any]) -> str:
-    """A line of provenance, then the indented memory. Older nodes omit some keys."""
+    """A line of provenance, then the indented memory."""
     who = whose(hit["author_name"] or hit["author"][:12], hit["org_name"])
     writer_org = hit.get("writer_org_name", hit["org_name"])
     is_foreign = writer_org != hit["org_name"]

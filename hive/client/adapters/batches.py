@@ -65,11 +65,9 @@ def is_pending(error: HiveError) -> bool:
 class Writer:
     """Writes to one namespace with one durability class."""
 
-    def __init__(
-        self, client: Client, namespace: str, durability: str, *, has_outbox: bool
-    ) -> None:
+    def __init__(self, client: Client, namespace: str, durability: str) -> None:
         self._client, self._namespace, self._durability = client, namespace, durability
-        self._unqueued: dict[str, Any] = {"queue": False} if has_outbox else {}
+        self._unqueued: dict[str, Any] = {"queue": False}
 
     def write(self, items: Sequence[Item], erased: Sequence[str] = (), *, once: bool) -> None:
         """Stores the items, then forgets the ids in `erased`, which cannot be taken back.

@@ -58,16 +58,9 @@ class Collection:
     def _capabilities(self) -> Capabilities:
         return self._client.capabilities()
 
-    @property
-    def _is_old_node(self) -> bool:
-        """Earlier releases list no key prefixes, have no outbox, and forget no parts with a key."""
-        return "key_prefixes" not in self._capabilities["operations"]
-
     @cached_property
     def _writer(self) -> Writer:
-        return Writer(
-            self._client, self.namespace, self._durability, has_outbox=not self._is_old_node
-        )
+        return Writer(self._client, self.namespace, self._durability)
 
     @cached_property
     def _own(self) -> dict[str, Any]:
@@ -141,10 +134,6 @@ class Collection:
 
     def key_prefixes(self, key_prefix: str, delimiter: str, count: int) -> Iterator[str]:
         """The distinct starts of keys up to a delimiter, sorted. `count` sizes the first page."""
-        if self._is_old_node:
-            starts = {each["key"].partition(delimiter)[0] for each in self.list(key_prefix)}
-            yield from sorted((x + delimiter for x in starts), key=lambda x: x.split(delimiter[0]))
-            return
         asked = {"namespace": self.namespace, "kinds": [self._name], "key_prefix": key_prefix}
         count, last = min(count, PREFIX_COUNT_MAX), ""
         while True:
@@ -173,8 +162,6 @@ class Collection:
         """Erases every version. Of several concurrent callers on one node, one gets True."""
         condition = {"if_version": if_version, **CHECK_LOCALLY} if if_version else {}
         done = self._writer.forget("forget", key=key, namespace=self.namespace, **condition)
-        if self._is_old_node:
-            self._forget_matching([(parts_prefix(key), self._name + PART_SUFFIX)])
         self._writer.wait(done["forgets"])
         return "memory" in done
 
