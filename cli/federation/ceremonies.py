@@ -40,7 +40,7 @@ from hive.trust.envelope import sign_record
 from hive.trust.records import IssuerRecord, OrgRecord, RevocationRecord, RootKey, RootRecord
 from hive.trust.roots import Proposable, federation_of
 
-from ..common.files import write_once
+from ..common.files import PUBLIC, write_once
 from ..common.inputs import read_file_bounded
 from ..common.keyrings import make, opened
 from ..common.session import Session
@@ -77,7 +77,7 @@ def make_card_file(
         )
     make_keys(keyring, clocks.entropy, custody)
     card = make_card(keyring, keepers=others, **wanted)
-    write_once(directory / CARD_FILE, write_card(card))
+    write_once(directory / CARD_FILE, write_card(card), PUBLIC)
     write_made(session, output, write_card(card), _card_shown(card))
 
 
@@ -299,7 +299,7 @@ def show_file(session: Session, path: Path) -> None:
 
 def write_made(session: Session, output: Path, content: bytes, data: dict[str, Any]) -> None:
     """Writes a file with `write_once` and prints its summary."""
-    is_new = write_once(output, content)
+    is_new = write_once(output, content, PUBLIC)
     data = {"file": str(output), **data}
     session.emit(data, str(output))
     if not is_new:

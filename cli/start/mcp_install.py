@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from typing import TYPE_CHECKING
 
 import click
 
 from hive.errors import HiveError, NotFound, StoreError
 from hive.files import inherit_owner
+from hive.node.layout import CONFIG_FILE
 
 from ..common.command import command
 from ..common.output import STORE, counted, plain
@@ -24,7 +25,9 @@ if TYPE_CHECKING:
 @click.argument("host", type=click.Choice(list(INSTALLABLE), case_sensitive=False))
 @click.option("--approve", is_flag=True, help="Let the host use hive's tools and hooks unasked.")
 @click.option("--capture", is_flag=True, help="Also store each finished conversation.")
-@click.option("--agent", help="The host's agent, created if necessary.  [default: HOST]")
+@click.option(
+    "--agent", help="The host's agent, created if necessary.  [default: its present one, or HOST]"
+)
 @click.option("--dry-run", is_flag=True, help="Print the changes and make none.")
 @click.option("--undo", is_flag=True, help="Remove hive from the host's settings. Memories stay.")
 def install(
@@ -39,9 +42,10 @@ def install(
     """Add hive's tools and hooks to an MCP host, and check that they work.
 
     The host gets an agent of its own, and in each git repository that project's memories and your
-    personal ones. The rest of its settings stays as it is. A repeat replaces the earlier options.
+    personal ones. The rest of its settings stays as it is. A repeat keeps the agent, and replaces
+    the other options.
     """
-    from ..mcp.installing import Setup, edit
+    from ..mcp.installing import Setup, edit, installed_agent
     from ..mcp.proof import prove
 
     about = INSTALLABLE[host]
@@ -51,7 +55,10 @@ def install(
         raise click.UsageError(f"--capture cannot read the conversations of {about.title}")
     if approve and host == "cursor":
         raise click.UsageError("Cursor waives approval only in its own settings: omit --approve")
-    setup = Setup(host, session.home, agent or host, approve, capture)
+    kept = "" if agent or undo else installed_agent(host)
+    if kept not in ("", host):
+        _require_kept_agent(session, host, kept)
+    setup = Setup(host, session.home, agent or kept or host, approve, capture)
     files, notes, checks = edit(setup, undo=undo), [], []
     refusal = _refusal_of(files, setup, undo=undo)
     if not dry_run:
@@ -85,6 +92,19 @@ def install(
     if refusal:  # only now, because its hint tells the user to make the printed changes
         session.say(f"error: {refusal}; {refusal.hint}")
         click.get_current_context().exit(STORE)
+
+
+def _require_kept_agent(session: Session, host: str, agent: str) -> None:
+    """Creating a lost agent again would replace its restricted rights with all of the user's."""
+    if (session.home / CONFIG_FILE).exists():
+        with suppress(NotFound), session.client() as client:
+            client.call("destination", agent=agent)
+            return
+    raise NotFound(
+        f"{INSTALLABLE[host].title} uses the agent {agent}, which this home does not have",
+        hint=f"first run `hive agent issue {agent} --allow PREFIX=ACTIONS`; or pass "
+        f"`--agent {agent}` to create it with all of your rights",
+    )
 
 
 def _refusal_of(files: list[SettingsFile], setup: Setup, *, undo: bool) -> StoreError | None:

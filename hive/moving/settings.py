@@ -9,6 +9,7 @@ from typing import Final
 from hive.memory.namespaces import COMMONS
 from hive.moving.plan import Plan
 from hive.node.config import NodeConfig
+from hive.trust.capability import any_covers_namespace, covers_namespace
 from hive.trust.offline_recall import RECALL_DAYS
 
 KEPT: Final = (
@@ -94,7 +95,9 @@ def moved_settings(
         outbox=before.outbox or network.outbox,
         interest=tuple(dict.fromkeys(interest)),
         refuse_credentials=tuple(dict.fromkeys((*before.refuse_credentials, *screened))),
-        retention=_renamed(before.retention, plan),
+        retention=_last_by_prefix(
+            *_renamed(before.retention, plan), *_for_offered(before.retention, plan)
+        ),
         residency=_renamed(before.residency, plan) if keeps_residency(plan) else (),
         agent=plan.default_agent,
         offline_recall_days=stated_days if is_default_window else before.offline_recall_days,
@@ -128,6 +131,12 @@ def dropped_settings(before: NodeConfig, network: NodeConfig, plan: Plan) -> lis
     lost = [*DROPPED, *(() if keeps_residency(plan) else ("residency",))]
     lost += (name for name in FROM_FLAGS if getattr(network, name) != getattr(before, name))
     return sorted(name for name in lost if getattr(before, name) != getattr(default, name))
+
+
+def _for_offered(rules: Iterable[str], plan: Plan) -> list[str]:
+    """The rules that the person wrote for a namespace that the invite shares."""
+    offered = [name for name in plan.offer.shared if not covers_namespace(COMMONS, name)]
+    return [rule for rule in rules if any_covers_namespace(offered, rule.partition("=")[0])]
 
 
 def _renamed(rules: Iterable[str], plan: Plan) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from typing import Final
 
 import trio
 
-from hive.api.admin.agents import issue_agent
+from hive.api.admin.agents import all_rights, issue_agent
 from hive.api.admin.moving import require_movable, survey_of
 from hive.api.admin.own_entries import OwnEntries, read_own_entries
 from hive.api.admin.revocations import revoke
@@ -275,7 +275,7 @@ async def _require_vacant(new: Node, plan: Plan) -> None:
 async def _issue_agents(new: Node, plan: Plan) -> None:
     for name, capabilities in plan.agents.items():
         if new.agents.signed(name) is None:
-            await issue_agent(new, name, capabilities, AGENT_HOURS)
+            await issue_agent(new, name, capabilities or all_rights(new), AGENT_HOURS)
     if plan.offer.is_standby:  # an agent with the name of a revoked one may be the organisation's
         return
     for each in plan.survey["agents"]:  # an interrupted run may have issued it

@@ -132,7 +132,7 @@ class NodeConfig:
     """Queries and super-peer duty do not widen `interest`, and writes outside it are refused."""
     refuse_credentials: tuple[str, ...] = ()
     """Namespace prefixes, or `*`, in which this node refuses a write that contains a private key or
-    a well-known token. Elsewhere such a write gets a warning, unless a policy refuses it."""
+    a well-known token. Shared namespaces refuse it anyway, unless a policy allows it."""
     retention: tuple[str, ...] = ()
     """`prefix=days` rules. A memory's body is erased that long after it was written; its header
     stays. If prefixes nest, the shortest period applies. Use the same rules on every node."""

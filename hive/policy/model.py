@@ -141,7 +141,8 @@ class Policy:
     audit_reads: bool = False
     keep_without_voters: bool = False
     coordinated: bool = False
-    refuse_credentials: bool = False
+    refuse_credentials: bool | None = None
+    """False allows them even where another organisation holds or reads."""
     retired: bool = False
 
     tests: tuple[Expectation, ...] = ()
@@ -173,6 +174,8 @@ class Policy:
         """The settings that the file gives, as JSON values."""
         hidden = ("namespace", "tests", "source", "protocol", "org_ids")
         given = {k: value for k, value in asdict(self).items() if value and k not in hidden}
+        if self.refuse_credentials is False:
+            given["refuse_credentials"] = False
         return dict(json.loads(json.dumps(given)))
 
 
@@ -217,6 +220,11 @@ class EffectivePolicy:
     def is_private_to(self, org: bytes) -> bool:
         """Whether no policy lets another organisation hold or read the namespace."""
         return all(each == org for each in (*self.holders, *self.readers))
+
+    @cached_property
+    def allows_credentials(self) -> bool:
+        """Whether a policy says `refuse_credentials = false`, and none says `true`."""
+        return {policy.refuse_credentials for policy in self.policies} - {None} == {False}
 
     @cached_property
     def retention_ms(self) -> int:

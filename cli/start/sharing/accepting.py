@@ -47,7 +47,7 @@ def accept(
     listen = listen_address(run.session, listen, Offer.of(invite.org_invite).addresses)
     receivers = people(invite.partners, invite.founder)
     # This node cannot know the namespace yet, so it plans for a new one.
-    preview = run.call("project_bind", dry_run=True)["preview"]
+    preview = run.call("project_bind", dry_run=True, joining=invite.namespace)["preview"]
     lines = run.describe(preview, invite.namespace, receivers)
     lines.append(
         f"For that, you join their federation as the organisation {invite.invitee}, and your node "

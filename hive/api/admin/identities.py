@@ -37,7 +37,7 @@ from hive.node.presentation.views import View
 from hive.node.trust import signing
 from hive.node.trust.seals import NOT_COLLECTED
 from hive.protocol.seals.head_collection import CollectedHeads
-from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_assertions
+from hive.trust.capability import ISSUE_AGENT, default_prefix, without_assertions
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, parse_untrusted
@@ -82,8 +82,9 @@ async def invite(
         hint = "omit `kind`, `uses` and `capabilities`, or use `writer` instead"
         raise ConfigError("a standby is one node with all of the issuer's rights", hint=hint)
     wanted = capabilities_of(capabilities)
-    if len(wanted) > CAPABILITY_COUNT_MAX:
-        raise ConfigError("too many capabilities", hint=f"give at most {CAPABILITY_COUNT_MAX}")
+    # The invitee does not know yet which namespaces are private, so its default goes first.
+    default = default_prefix(wanted, node.access.is_private)
+    wanted = tuple(sorted(wanted, key=lambda right: right.prefix != default))
     if issuer := node.identity.issuer_service.issuer():
         require_region(region, issuer[0].record.regions)
         if standby:

@@ -19,8 +19,9 @@ from hive.api.calls.later_rights import can_grant, extend_agents
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Warned
 from hive.api.hosts.offers import cancel_offers, has_unused_invite, invited_servers, invitees
-from hive.api.hosts.preview import Preview, preview_of, private_contents
+from hive.api.hosts.preview import Preview, name_credentials, preview_of, private_contents
 from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, open_entry
+from hive.api.hosts.retention import gaps_after_move, require_no_gaps, retention_gaps
 from hive.api.hosts.stalls import Delivery, delivery_of, earlier_project, org_names, stall_notice
 from hive.api.hosts.team_roles import checked_server, roles_for_invitee
 from hive.api.memories.scoping import project_named, require_unambiguous_binding
@@ -158,6 +159,7 @@ async def project_invite(
     org = member(ledger.founded, name).record if is_member else None
     invitee = org.inception if org else b""
     needs_grant = org is not None and grant.added_to(org) != org
+    require_no_gaps(retention_gaps(node, _present_namespaces(call, entry), namespace))
     entry = _bound(call, entry, namespace, is_offered=True)
     found: Invitation = {
         "namespace": namespace,
@@ -252,9 +254,12 @@ async def project_bind(
     namespace: Annotated[str | None, "Default: a new private one."] = None,
     founder: Founder = "",
     dry_run: bool = False,
+    joining: Annotated[str, "For a dry run: the namespace that another federation offers."] = "",
 ) -> ProjectStatus:
     """Choose the namespace of a project's memories, and take the person's own ones there."""
     node = call.node
+    if joining and not dry_run:
+        raise ConfigError("`joining` is only for a dry run", hint="leave it out")
     entry = _with_founder(node, await open_entry(call, repository), founder)
     before = project_named(call, entry.name)
     if namespace is None:
@@ -264,6 +269,11 @@ async def project_bind(
     personal = before.personal
     previous = entry.sharing.chosen(personal)
     earlier = continued_by_binding(entry, node.projects.current, personal, namespace)
+    present = [name for each in (entry, *earlier) for name in _present_namespaces(call, each)]
+    if joining:
+        require_no_gaps(gaps_after_move(node, present, joining))
+    elif invited or not node.access.is_private(namespace):
+        require_no_gaps(retention_gaps(node, present, namespace))
     entry = _bound(call, entry, namespace, is_offered=bool(invited))
     for old in earlier:
         rebound = _bound(call, old, namespace, is_offered=bool(invited))
@@ -272,6 +282,8 @@ async def project_bind(
     if dry_run:
         await _require_writable_by_agents(call, namespace)
         layout = node.relocator.layout_of(entry)
+        if joining:
+            layout = layout._replace(is_private=False)
         moves = moves_from(node, namespace)
         return ProjectStatus(
             namespace=namespace,
@@ -383,6 +395,13 @@ def _with_founder(node: Node, entry: ProjectEntry, founder: str) -> ProjectEntry
     return entry._replace(sharing=entry.sharing._replace(founder=founder))
 
 
+def _present_namespaces(call: Call, entry: ProjectEntry) -> list[str]:
+    """Where a project is bound, and the private namespaces that it has had before."""
+    layout = call.node.relocator.layout_of(entry)
+    names = (entry.sharing.chosen(call.default_namespace), layout.home, *layout.earlier)
+    return list(dict.fromkeys(names))
+
+
 def _facts(call: Call) -> Facts:
     return facts_of(call.node, call.default_namespace)
 
@@ -407,6 +426,7 @@ async def _relocate(
             f"No private copy was made of {what} ({count:,}); they are in {stopped}."
             for what, count in plan.staying.items()
         ]
+    name_credentials(call, plan)
     count = sum(held.delta.header.kind in VERSION_KINDS for held in plan.entries)
     return {**await _status(call, entry.name), "copied": count}
 

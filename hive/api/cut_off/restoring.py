@@ -36,6 +36,7 @@ from hive.api.calls.results import UNCONFIRMED_KEYS
 from hive.api.cut_off.lookup import as_held, is_adoptable, is_found, is_visible
 from hive.api.lookup import current_in, life_of, lives_by_key
 from hive.errors import MalformedFrame, QuorumNotMet, Refused, StateError
+from hive.memory.credentials import credential_in
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody, InvalidateBody, body_for, content_of
 from hive.memory.deltas.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Header, Kind
@@ -54,6 +55,7 @@ from hive.memory.reissue import (
 from hive.node import clocks
 from hive.node.coordination.outcomes import REMOVAL_REASON
 from hive.node.coordination.requests import is_coordinated
+from hive.node.memories.admission import is_screened
 from hive.node.presentation import views
 from hive.node.relocation.layouts import Layout
 from hive.node.relocation.planning import why_it_stays
@@ -135,7 +137,7 @@ class Restoration:
 
         def placed(delta: Delta) -> tuple[str, Draft] | None:
             is_due = views.body_of(delta) and not restored_as(self._call, delta)
-            if not is_due or self._private_layout(delta):
+            if not is_due or self._private_layout(delta) or self._refused_credential(delta):
                 return None
             return delta.header.namespace, reissue_draft(delta)
 
@@ -171,6 +173,9 @@ class Restoration:
         if layout := self._private_layout(delta):
             await self._copy_privately(kept, layout)
             return
+        if kind := self._refused_credential(delta):
+            self.unrestorable[delta.id] = f"{header.namespace} refuses what looks like {kind}"
+            return
         self._namespace = header.namespace
         draft = reissue_draft(delta, partial(call.node.history.current_id, like=header))
         if is_adoptable(call, delta):
@@ -181,6 +186,11 @@ class Restoration:
             await self._insert_below(newer, delta, draft)
         else:
             self._batch[delta.id] = draft
+
+    def _refused_credential(self, delta: Delta) -> str:
+        """The kind of a credential that its namespace refuses. It must not block the others."""
+        kind = credential_in(delta.body)
+        return kind if kind and is_screened(self._call.node, delta.header.namespace) else ""
 
     def _private_layout(self, delta: Delta) -> Layout | None:
         """Where the organisation's delta goes if `require_open` would refuse its reissue."""

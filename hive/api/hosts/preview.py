@@ -8,13 +8,15 @@ from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
+from hive.memory.credentials import credential_in
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.queries.filters import NO_FILTER
 from hive.memory.stored_text import TextSource, stored
+from hive.node.memories.screening import NAMED_COUNT_MAX
 from hive.node.presentation import views
 from hive.node.relocation.layouts import Layout
-from hive.node.relocation.planning import OTHER_PROJECTS, own_entries, why_never_shared
+from hive.node.relocation.planning import OTHER_PROJECTS, Plan, own_entries, why_never_shared
 from hive.policy.decisions import ALLOW
 from hive.trust.capability import covers_namespace
 
@@ -49,6 +51,7 @@ async def preview_of(
             f"The policy of {layout.home} refuses or holds new memories, so yours may stay where "
             "they are: see `hive policy show`."
         )
+    name_credentials(call, plan)
     return Preview(
         present=dict(Counter(held.delta.header.namespace for held in present)),
         relocated=dict(Counter(held.delta.header.namespace for held in memories)),
@@ -56,6 +59,17 @@ async def preview_of(
         examples=[_example(call, held) for held in examples],
         staying=dict(plan.staying),
     )
+
+
+def name_credentials(call: Call, plan: Plan) -> None:
+    """Tells the caller which entries stay behind for a credential, by their ids."""
+    call.warnings += [
+        f"{held.delta.id.hex()[:12]} stays in {held.delta.header.namespace}, because it contains "
+        f"what looks like {credential_in(held.delta.body)}."
+        for held in plan.with_credentials[:NAMED_COUNT_MAX]
+    ]
+    if rest := [held.delta.id.hex()[:12] for held in plan.with_credentials[NAMED_COUNT_MAX:]]:
+        call.warnings.append(f"These stay behind for a credential too: {', '.join(rest)}.")
 
 
 def _is_refused_by_policy(call: Call, namespace: str) -> bool:

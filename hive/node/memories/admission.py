@@ -78,6 +78,8 @@ class _Sharing(Protocol):
 
     def is_closed(self, namespace: str) -> bool: ...
 
+    def is_shared(self, namespace: str) -> bool: ...
+
 
 class Sharer(Protocol):
     """The part of a node that knows where its projects are shared."""
@@ -139,7 +141,7 @@ async def require_admissible(
         sets_expiry = any(each.sets_expiry for each in summaries)
         is_allowed = require_rights(node, agent, namespace, kinds, sets_expiry)
         credentials = [each.credential for each in summaries]
-        warnings = _screen(node, settings, namespace, credentials, name_of)
+        warnings = _screen(node, pool_settings, namespace, credentials, name_of)
         require_quota(node, agent, namespace, kinds, sum(each.size for each in summaries))
     except Refused as error:  # the metrics, the log and `doctor` count it as they would at ingress
         refusal = Refusal(REASONS[error.reason], f"{agent.name} in {namespace}")
@@ -306,9 +308,19 @@ def _sets_expiry(node: Admitting, draft: Draft) -> bool:
     return not (replaced and 0 < expires_at_ms(replaced) <= at_ms)
 
 
+def is_screened(node: Admitting, namespace: str, pool_settings: Sequence[NodeConfig] = ()) -> bool:
+    """Whether this node, or another of its pool, refuses credentials in a namespace."""
+    policies = node.facades.access.policies
+    is_shared = node.relocator.is_shared(namespace)
+    return any(
+        refuses_credentials(settings, policies, namespace, is_shared=is_shared)
+        for settings in (node.settings, *pool_settings)
+    )
+
+
 def _screen(
     node: Admitting,
-    settings: Sequence[NodeConfig],
+    pool_settings: Sequence[NodeConfig],
     namespace: str,
     found: Sequence[str],
     name_of: Callable[[int], str],
@@ -317,6 +329,5 @@ def _screen(
     if not any(found):
         return []
     placed = [f"{kind} in {name_of(at)}" for at, kind in enumerate(found) if kind]
-    policies = node.facades.access.policies
-    refuses = any(refuses_credentials(config, policies, namespace) for config in settings)
+    refuses = is_screened(node, namespace, pool_settings)
     return [credential_warning(namespace, placed if len(found) > 1 else found, refuses=refuses)]

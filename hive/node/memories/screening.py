@@ -16,11 +16,16 @@ if TYPE_CHECKING:
 NAMED_COUNT_MAX: Final = 20
 
 
-def refuses_credentials(settings: NodeConfig, policies: PolicyTable, namespace: str) -> bool:
-    """Whether this node's setting or a policy in force says so."""
+def refuses_credentials(
+    settings: NodeConfig, policies: PolicyTable, namespace: str, *, is_shared: bool
+) -> bool:
+    """Whether this node's setting or a policy says so. A shared namespace does by default."""
     if any(x == "*" or covers_namespace(x, namespace) for x in settings.refuse_credentials):
         return True
-    return any(x.values("refuse_credentials") for x in policies.of(namespace).in_force)
+    in_force = policies.of(namespace).in_force
+    if is_shared:
+        return not all(policy.allows_credentials for policy in in_force)
+    return any(policy.values("refuse_credentials") for policy in in_force)
 
 
 def credential_warning(namespace: str, findings: Sequence[str], *, refuses: bool) -> str:
@@ -31,8 +36,9 @@ def credential_warning(namespace: str, findings: Sequence[str], *, refuses: bool
     if refuses and not all(finding.startswith(PASSWORD) for finding in findings):
         raise NotPermitted(
             f"{namespace} refuses credentials: found what looks like {listed}",
-            hint="remove the credential and try again; the rule is `refuse_credentials` in the "
-            "namespace's policy or the node's settings",
+            hint="remove the credential, or use a private namespace. A shared one accepts it only "
+            "if its policy has `refuse_credentials = false`; that setting of a policy or a node "
+            "can also refuse it in a private one",
         )
     return (
         f"found what looks like {listed}. Every reader of {namespace} can see it: if it is real, "

@@ -20,6 +20,7 @@ from hive.memory.deltas.log import Head, Held
 from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.moved import with_new_ends
 from hive.memory.namespaces import is_namespace
+from hive.memory.private_mark import is_marked_private
 from hive.memory.projects import is_whole_org
 from hive.memory.reissue import first_signed_ms, is_relocated, original_id
 from hive.memory.relocation import HistoryCopy
@@ -37,6 +38,8 @@ from hive.wire.ids import DeltaId, RecordId
 CHAT_MESSAGES: Final = "chat messages"
 PROGRAM_STATE: Final = "items of agent frameworks"
 OTHER_PROJECTS: Final = "entries that may be personal or of another project"
+CREDENTIALS: Final = "entries with a credential"
+MARKED_PRIVATE: Final = "imported memories that are marked private"
 LINKS: Final = "links and entities"
 _SUFFIX: Final = re.compile(r"\.(\d+|private)$")
 
@@ -47,6 +50,8 @@ class Plan:
     """The current versions and the statements to reissue."""
     staying: Counter[str] = field(default_factory=Counter)
     """How many entries stay where they are, by a description of them."""
+    with_credentials: list[Held] = field(default_factory=list)
+    """Those that stay because they contain a credential."""
 
 
 async def own_heads(node: Finding, roots: Iterable[str]) -> list[Head]:
@@ -106,6 +111,8 @@ async def plan_relocation(
             reason = why_it_stays(node, layout, current)
             if not reason and not _is_the_projects(layout, copies):
                 reason = OTHER_PROJECTS
+            if reason == CREDENTIALS:
+                plan.with_credentials.append(current)
             if reason:
                 plan.staying[reason] += 1
             elif await _has_its_subjects(node, finder, layout, current, arriving, receivers):
@@ -259,8 +266,11 @@ def why_it_stays(node: Finding, layout: Layout, held: Held) -> str:
         return "entries that may not leave their regions"
     if content and content.key is not None and access.policies.of(destination).coordination:
         return "keys that the destination coordinates"
-    refuses = refuses_credentials(node.settings, access.policies, destination)
-    return "entries with a credential" if refuses and credential_in(held.delta.body) else ""
+    is_shared = not (layout.is_private and access.is_private(destination))
+    if is_shared and content and is_marked_private(content):
+        return MARKED_PRIVATE
+    refuses = refuses_credentials(node.settings, access.policies, destination, is_shared=is_shared)
+    return CREDENTIALS if refuses and credential_in(held.delta.body) else ""
 
 
 def _is_about_an_entry(body: Body) -> bool:

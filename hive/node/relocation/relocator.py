@@ -113,6 +113,15 @@ class Relocator:
         """Whether a project had stopped or paused its sharing there at the last review."""
         return _closed_by(self.layouts, namespace) is not None
 
+    def is_shared(self, namespace: str) -> bool:
+        """Whether another organisation may hold or read a namespace, or has an invite to it."""
+        if not self._node.facades.access.is_private(namespace):
+            return True
+        return any(
+            not layout.is_private and covers_namespace(layout.home, namespace)
+            for layout in self._layouts_with(namespace)
+        )
+
     def closed_to(self, namespace: str, naming: Naming = IMPLICIT) -> Layout | None:
         """The project whose stop or pause keeps a write out of a namespace; see `require_open`.
 

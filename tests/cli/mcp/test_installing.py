@@ -8,6 +8,7 @@ import pytest
 
 from cli.mcp import proof
 from cli.mcp.hosts import INSTALLABLE
+from cli.mcp.installing import Setup, edit
 from hive.errors import StateError
 from tests.cli.mcp.helpers import install, read, write
 from tests.support.cli.shell import Laptop
@@ -112,6 +113,20 @@ def test_the_undo_brings_back_the_entry_that_was_replaced_and_keeps_later_commen
     install(user, "codex", undo=True)
     ((_, text),) = read(user).items()
     assert (tomllib.loads(text), "# mine" in text) == (tomllib.loads(config), True)
+
+
+@pytest.mark.parametrize("host", INSTALLABLE)
+def test_installing_again_keeps_the_agent(laptop, user, host):
+    for file in edit(Setup(host, laptop.home, "careful"), undo=False):
+        file.save(file.after())
+    before = read(user)
+    lost = laptop.type("mcp", "install", host)
+    assert (bool(lost.exit_code), "agent issue careful" in lost.stderr) == (True, True)
+    assert read(user) == before
+    laptop.ask("agent", "issue", "careful", "--allow", "home=remember,recall")
+    again = laptop.ask("mcp", "install", host, "--dry-run")
+    assert (again["agent"], again["changes"]) == ("careful", [])
+    assert laptop.ask("mcp", "install", host, "--dry-run", "--agent", "me")["agent"] == "me"
 
 
 def test_a_dry_run_shows_the_changes_and_makes_none(user):

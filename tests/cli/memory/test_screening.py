@@ -20,3 +20,11 @@ def test_an_import_names_the_line_and_a_refused_one_writes_nothing(laptop, tmp_p
             assert finding in " ".join(done.stderr.split())
             assert bool(done.exit_code) == (prefix == "home")
             assert TOKEN not in done.output
+
+
+def test_commons_refuses_a_credential_even_without_partners(laptop, tmp_path):
+    (notes := tmp_path / "a.md").write_text(f"harmless\n\n{TOKEN}")
+    for words in (("remember", TOKEN), ("import", str(notes))):
+        done = laptop.type(*words, "-n", "commons/ops")
+        assert (bool(done.exit_code), "refuses credentials" in done.stderr) == (True, True)
+    assert not laptop.ask("log")["entries"]

@@ -2,12 +2,14 @@
 
 import pytest
 
+from hive.errors import NotPermitted
 from hive.node import config
 from tests.support.hosts.team import come_to_rest
 
 pytestmark = pytest.mark.integration
 
 SHARED = "commons/shop"
+TOKEN = "ghp_" + "aB3" * 12
 
 
 async def restart_with(world, **settings):
@@ -30,6 +32,35 @@ def test_a_dispute_of_a_private_memory_stays_private(team):
         await world.settle()
         assert world.files_containing(bob.node, "zqspaces")
         assert not world.files_containing(bob.node, "zqunderpaid")
+
+
+def test_sharing_names_the_credentials_that_it_leaves_and_takes_no_new_ones(team):
+    @team
+    async def scenario(world, ann, bob):
+        id = await ann.store(f"Deploy with {TOKEN}")
+        await ann.store("zqdiary", metadata={"ai_memory": {"scope": "private"}})
+        await ann.store("Use tabs", metadata={"scope": "private"})
+        for is_dry_run in (True, False):
+            told = str(await ann.call("project_invite", name=bob.org, dry_run=is_dry_run))
+            assert (id[:12] in told, "a GitHub token" in told, TOKEN in told) == (True, True, False)
+        with pytest.raises(NotPermitted, match="refuses credentials"):
+            await ann.store(f"Release with {TOKEN}")
+        await come_to_rest(world)
+        assert await bob.texts() == ["Use tabs"]
+        assert await ann.seen() == [f"Deploy with {TOKEN}", "Use tabs", "zqdiary"]
+
+
+def test_an_open_invite_already_keeps_credentials_out_of_the_project(team):
+    @team
+    async def scenario(world, ann, bob):
+        await ann.store(f"Deploy with {TOKEN}")
+        offered = (await ann.call("project_invite", name="dora"))["namespace"]
+        assert world.node(ann.node).access.is_private(offered)
+        assert await ann.texts(offered) == []
+        with pytest.raises(NotPermitted, match="refuses credentials"):
+            await ann.store(f"Release with {TOKEN}")
+        await ann.call("project_unshare")
+        await ann.store(f"Release with {TOKEN}")
 
 
 def test_a_dispute_of_a_former_members_memory_goes_to_no_new_namespace(team):
