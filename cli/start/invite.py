@@ -194,7 +194,7 @@ def invite(
             uses=uses,
         )
     if output is not None:
-        write_once(output, made["invite"].encode("ascii"), mode=0o600)
+        write_once(output, made["invite"].encode("ascii"))
         made = {**made, "file": str(output)}
     session.emit(made, made["invite"].rstrip() if output is None else "")
     session.say(_summary(name, kind, uses, hours, output))
