@@ -57,7 +57,7 @@ MANUAL_REMEDIES: Final[Mapping[str, tuple[Code, ...]]] = {
         Code.UDP_BUFFER_SMALL,
         Code.WRITES_OVER_QUOTA,
     ),
-    "Upgrade a node": (Code.LAPSED_WRITES_WITHHELD, Code.OLD_PROTOCOL, Code.VERSIONS_APART),
+    "Upgrade a node": (Code.VERSIONS_APART,),
     "Investigate the reported error": (
         Code.CAPTURE_FAILED,
         Code.COORDINATION_TABLE_LOST,

@@ -94,7 +94,7 @@ def requests(
         session.say("This node is not running, so other nodes were not asked.")
     elif found["unanswered"]:
         names = unbroken(", ".join(found["unanswered"]))
-        session.say(f"No answer from {names}: unreachable, or an older release.")
+        session.say(f"No answer from {names}.")
 
 
 @command("approve", example="hive org approve bell --fingerprint k3vq-7mzd-a2xe-pw6n-r4ty-bc5h")

@@ -27,7 +27,6 @@ UNCONFIRMED = {
     "old_store": "keeps data from before a restore or a move; see `hive doctor` there",
     "no_answer": "did not answer",
     "not_asked": "could not be asked",
-    "old_protocol": "runs a release without receipts",
     "revoked": "is revoked",
     "invalid_receipt": "sent an invalid receipt",
 }

@@ -138,10 +138,6 @@ def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
             for voter in found
         )
         raise ConfigError(f"several nodes are named {name!r}", hint=f"use one of the ids: {ids}")
-    if node.network.is_older_than(found[0].peer, node.governance.status().protocol):
-        raise ConfigError(
-            f"{name!r} runs a release too old for the governance log", hint="upgrade it first"
-        )
     return found[0]
 
 

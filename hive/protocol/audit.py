@@ -36,7 +36,7 @@ from hive.memory.deltas.delta import BODY_BYTES_MAX, SALT_BYTES, Kind
 from hive.protocol import refusals
 from hive.protocol.authoring import Authoring
 from hive.protocol.commands import Answer, Author, Command, Declined, ReadsRecorded
-from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.refusals import Refusal
@@ -80,7 +80,6 @@ _Group = list[tuple[_Waiter, list[Read]]]
 class ReadLog(Component):
     """Writes this node's read logs."""
 
-    version = ANY_VERSION
     commands = (RecordReads,)
 
     def __init__(

@@ -43,7 +43,7 @@ from hive.protocol.commands import (
     ReleaseBatch,
     Stage,
 )
-from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SignAs
 from hive.protocol.ingress.outcomes import Output, OwnConcluded
@@ -147,7 +147,6 @@ class Authoring(Component):
     or repaired; `resume_delayed` calls it again for the waiting logs.
     """
 
-    version = ANY_VERSION
     sees_all_stores = True
     commands = (Author, ReleaseBatch)
 

@@ -23,12 +23,11 @@ from hive.protocol.refusals import Refusal
 from hive.wire.clock import Hlc, MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record
+from hive.wire.version import OWN
 
 Cost: TypeAlias = tuple[int, int]
 """The signature checks and the requests that a message costs its sender, beside its bytes."""
 REQUEST_DATAGRAM: Final[Cost] = (0, 1)
-ANY_VERSION: Final = 0
-"""The `version` of a component whose frames every supported release understands."""
 
 
 class Relay(Protocol):
@@ -44,10 +43,12 @@ class Relay(Protocol):
 class Component:
     """Base class of the parts of a peer. `Assembly` builds and lists them."""
 
-    version: ClassVar[int]
-    """The wire protocol that introduced `frames`. An older node penalises the sender of an unknown
-    frame, so `send` and `connected` skip such nodes.
+    version: ClassVar[int] = OWN.floor
+    """The lowest wire protocol that has `frames`. A node penalises the sender of an unknown frame,
+    so `send` and `connected` skip a peer until a greeting has shown that it speaks this one.
     """
+    connects_before_greeting: ClassVar[bool] = False
+    """Whether `connected` is instead called once for each link, as soon as it opens."""
     frames: ClassVar[tuple[type[Record], ...]] = ()
     """The frame types that are passed to `received`."""
     unbilled_frames: ClassVar[tuple[type[Record], ...]] = ()
@@ -79,7 +80,7 @@ class Component:
         return self.core.tokens.route_store(self)
 
     def send(self, peer: PeerId, message: Record) -> Effects:
-        """The frame, or nothing if the peer is not connected or speaks an older protocol."""
+        """The frame, or nothing if the peer is not connected or does not speak `version`."""
         if peer not in self.core.connected or not self.core.contacts.speaks(peer, self.version):
             return []
         return [SendFrame(peer, message.to_body())]
@@ -154,7 +155,7 @@ class Component:
     def connected(self, peer: PeerId, now: Now) -> Effects:
         """A link to the peer is open, and the peer speaks `version`.
 
-        It is called again after each later handshake, unless `version` is `ANY_VERSION`.
+        It is called again after each later greeting. See also `connects_before_greeting`.
         """
         return []
 

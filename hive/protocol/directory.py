@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, assert_never
 
-from hive.protocol.component import ANY_VERSION, Component, Cost
+from hive.protocol.component import Component, Cost
 from hive.protocol.config import PeerConfig
 from hive.protocol.connections.handshake import Handshakes, KnownPeer
 from hive.protocol.connections.metering import Metering
@@ -62,7 +62,6 @@ class Directories(Component):
     `wanted` and `orgs_sought` are passed on to `Providers`.
     """
 
-    version = ANY_VERSION
     has_upkeep = True
     datagrams = (DISCOVERY, SCOPED_DISCOVERY)
 

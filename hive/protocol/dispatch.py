@@ -13,7 +13,7 @@ from hive.memory.deltas.run import Run
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.authoring import Authoring
 from hive.protocol.commands import Command, Done, Import, Imported, Refetch
-from hive.protocol.component import ANY_VERSION, Component, Cost
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Effects
 from hive.protocol.events import Admitted, RefusedNews, Reply, RequestId, SendFrame, SignAs
 from hive.protocol.ingress.outcomes import (
@@ -49,7 +49,6 @@ WANTED_COUNT_MAX: Final = 64
 class Dispatcher(Component):
     """The component around `IngressPipeline`."""
 
-    version = ANY_VERSION
     sees_all_stores = True
     has_upkeep = True
     frames = unbilled_frames = (Deltas, Push)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, assert_never
 
 from hive.protocol.commands import Command, Done, Leave
-from hive.protocol.component import ANY_VERSION, Component, Cost
+from hive.protocol.component import Component, Cost
 from hive.protocol.config import PeerConfig
 from hive.protocol.connections.handshake import Handshakes, own_member
 from hive.protocol.core import Core, Effects
@@ -57,7 +57,6 @@ class MembershipService(Component):
     The hierarchy runs on the timeout clock, which this component keeps up to date.
     """
 
-    version = ANY_VERSION
     has_upkeep = True
     datagrams = tuple(_LEVELS)
     commands = (Leave,)

@@ -1,4 +1,4 @@
-"""The frames of wire protocol 4 that carry deltas, trust records and fork proofs.
+"""The frames that carry deltas, trust records and fork proofs.
 
 A frame is one labelled record. Later frames are defined beside their components. Frames go one hop
 between authenticated peers; the deltas and records inside are verified by their own signatures.
@@ -145,7 +145,7 @@ Message = (
 class Push(Record):
     """Delta envelopes pushed along a tree edge, in log order. Each must pass ingress.
 
-    `hops` includes this hop. `is_aside` marks an off-tree push, which only legacy peers send.
+    `hops` includes this hop. `is_aside` marks an off-tree push, which nodes accept and never send.
     `gateway` identifies the node that brought the deltas into this region, and is empty if they
     were written in it.
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from hive.protocol import events as ev
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.commands import Announce, Command, Done, Join
-from hive.protocol.component import ANY_VERSION, REQUEST_DATAGRAM, Component, Cost
+from hive.protocol.component import REQUEST_DATAGRAM, Component, Cost
 from hive.protocol.connections.bootstrap import Bootstrap
 from hive.protocol.connections.handshake import Handshakes, KnownPeer
 from hive.protocol.core import Effects
@@ -30,7 +30,7 @@ from hive.wire.randomness import Stream
 class Neighbours(Component):
     """Makes and retires contacts, and maintains `core.connected`."""
 
-    version = ANY_VERSION
+    connects_before_greeting = True
     has_upkeep = True
     datagrams = (ev.INTRODUCTION, ev.INTRODUCTION_WANTED, ev.STREAM_WANTED)
     commands = (Join, Announce)

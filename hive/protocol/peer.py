@@ -21,7 +21,7 @@ from hive.errors import MalformedFrame
 from hive.protocol import events as ev
 from hive.protocol import refusals
 from hive.protocol.assembly import Assembly
-from hive.protocol.component import ANY_VERSION, REQUEST_DATAGRAM, Component, Cost
+from hive.protocol.component import REQUEST_DATAGRAM, Component, Cost
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.core import Effects, OwnNode, TokenOwner
 from hive.protocol.datagram_frames import needs_stream
@@ -230,8 +230,8 @@ class Peer(Assembly):
         effects: Effects = []
         speaks = self.core.contacts.speaks
         for component in self._by_hook["connected"]:
-            version = component.version
-            if is_new_link if version == ANY_VERSION else speaks(peer, version):
+            is_early = component.connects_before_greeting
+            if is_new_link if is_early else speaks(peer, component.version):
                 effects += component.connected(peer, now)
         return effects
 

@@ -21,7 +21,6 @@ from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Flag
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record, record
-from hive.wire.version import EXTENSIONS
 
 ACCEPTED_COUNT_MAX: Final = 128
 """Pins accepted from other nodes; the organisation with the most loses its oldest first."""
@@ -48,7 +47,6 @@ class _Attempt:
 class StreamPins(Component):
     """The pins of this node, and those that it accepted from others."""
 
-    version = EXTENSIONS
     has_upkeep = True
     frames = linkless_frames = (Pin,)
 

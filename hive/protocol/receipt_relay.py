@@ -31,7 +31,6 @@ from hive.wire.clock import SECOND_US, Now
 from hive.wire.codec import Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, DeltaId, PeerId, RecordId, peer_id
 from hive.wire.schema import Record, label_of_untrusted, record
-from hive.wire.version import EXTENSIONS, RELAYED_RECEIPTS
 
 RELAY_COUNT_MAX: Final = 4
 FAN_OUT: Final = 3
@@ -87,7 +86,6 @@ class ReceiptRelay(Component):
     `action_of` finds an action of the governance log.
     """
 
-    version = RELAYED_RECEIPTS
     frames = (RelayedRequest, RelayedAnswer)
 
     def __init__(
@@ -166,7 +164,7 @@ class ReceiptRelay(Component):
     ) -> Effects:
         core, org = self.core, self.core.budgets.org_of(asker)
         if target in core.connected:
-            is_able = core.contacts.speaks(target, EXTENSIONS) and self._may_ask(target, request)
+            is_able = core.contacts.speaks(target, self.version) and self._may_ask(target, request)
             peers, frame = [target] if is_able else [], request.to_body()
         elif relays_left:
             peers = self._next_relays(asker, target, request, now)

@@ -56,41 +56,10 @@ COORDINATION: Final = 8
 SCREENING: Final = 8
 """The first version whose policies can refuse credentials."""
 
-RELAYED_RECEIPTS: Final = 9
-"""The first version whose nodes carry receipts between holders that have no link."""
-
-ANCHOR_ROUNDS: Final = 10
-"""The first version whose nodes give writers more time to anchor in a larger federation."""
-
-CATCH_UP_NOTICES: Final = 10
-"""The first version whose nodes tell their neighbours that they are in their first catch-up."""
-
-RELAYED_REQUESTS: Final = 11
-"""The first version whose nodes pass requests on to nodes that accept no connections."""
-
-MEMBER_FRESHNESS: Final = 11
-"""The first version whose nodes count the freshness statements of member signers."""
-
-RANKED_TREES: Final = 11
-"""The first version whose nodes shape the broadcast trees by rank, and answer relay probes."""
-
-PACED_LINKS: Final = 12
-"""The first version with flow control for pushes."""
-
-POOLS: Final = 13
-"""The first version with the frames of pools."""
-
-WORKLOAD_SALTS: Final = 13
-"""The first version whose nodes follow a change of the workload seed."""
-
-EARLY_FORGETS: Final = 14
-"""The first version whose nodes exchange forgets ahead of their logs."""
-
-ORG_DIGESTS: Final = 15
-"""The first version in which all nodes of an organisation exchange digests of its decisions."""
-
-FORMER_HOLDERS: Final = 15
-"""The first version whose nodes send forgets to former holders."""
 
 OWN: Final = Versions(15, 15)
 """The versions that this code speaks."""
+
+UPGRADE_HINT: Final = (
+    "upgrade the older of the two nodes: install the newer one's release there, and restart it"
+)

@@ -9,6 +9,7 @@ import numpy as np
 
 from hive.errors import ConfigError
 from hive.protocol.dissemination.announcer import DIGEST_BURST_US, DIGEST_SPACING_US
+from hive.protocol.dissemination.flow import FRAME_BYTES_MIN
 from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune
 from hive.protocol.dissemination.ranked_trees import LIFE_FACTOR
 from hive.protocol.messages import Push
@@ -106,6 +107,7 @@ def settings_of(config: OverlayConfig) -> list[int]:
         DIGEST_SPACING_US,
         tree.repair_us,
         tree.children_max,
+        max(1, min(tree.message_bytes_max, FRAME_BYTES_MIN) // config.payload_bytes),
         config.end_us,
     ]
 

@@ -6,14 +6,14 @@ one digests of ids.
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any
 
 from . import tree_tables as t
 from .compiled import compiled
-from .tree_frames import IHAVE, PRUNE, PUSH, send
+from .pacing import send_or_queue
+from .tree_frames import IHAVE, PRUNE, send
 
 Tables = t.Tables
-SECOND_US: Final = 1_000_000
 
 
 @compiled
@@ -30,13 +30,6 @@ def prune(c: Tables, i: Any, k: Any) -> None:
 
 
 @compiled
-def is_kept(c: Tables, i: Any, d: Any) -> Any:
-    """Whether the payload is still in the cache, which is trimmed at each store and each graft."""
-    held = c.held[i, d]
-    return held[t.HOPS] > 0 and held[t.KEPT_AT] >= c.m[i, t.STORED_AT] - c.s[t.S_CACHE]
-
-
-@compiled
 def spread(c: Tables, i: Any, source: Any, first: Any, count: Any) -> None:
     """Forwards `count` of the event's deltas to the neighbours that lack them."""
     ids, lacking = c.lists[t.OF_EVENT], c.lists[t.OF_MESSAGE]
@@ -49,49 +42,19 @@ def spread(c: Tables, i: Any, source: Any, first: Any, count: Any) -> None:
         if not lacks or k == source:
             continue
         if is_eager(c, i, k):
-            carry(c, i, k, lacks, PUSH)
+            send_or_queue(c, i, k, lacks)
         else:
-            announce(c, i, k, 0, lacks)
+            _announce(c, i, k, lacks)
     if not c.m[i, t.HAS_ANNOUNCED]:
         c.m[i, t.HAS_ANNOUNCED] = 1
         c.m[i, t.DIGESTS_AT] = c.g[t.G_NOW]
 
 
 @compiled
-def carry(c: Tables, i: Any, k: Any, count: Any, kind: Any) -> None:
-    """Sends the listed payloads while the link's byte budget lasts, and announces the rest."""
-    together, sent = c.s[t.S_TOGETHER], 0
-    for at in range(count):
-        c.lists[t.MESSAGE_HOPS, at] = c.held[i, c.lists[t.OF_MESSAGE, at], t.HOPS]
-    while sent < count:
-        some = min(together, count - sent)
-        if not _affords(c, i, k, some * c.s[t.S_PAYLOAD]):
-            c.g[t.G_DEFERRED] += count - sent
-            announce(c, i, k, sent, count)
-            return
-        c.g[t.G_PUSHED] += some
-        send(c, i, k, kind, sent, some)
-        sent += some
-
-
-@compiled
-def _affords(c: Tables, i: Any, k: Any, size: Any) -> Any:
-    """Charges bytes to the link's budget if they fit, like `Link.try_spend`."""
-    link, s, now = c.links[i, k], c.s, c.g[t.G_NOW]
-    refill = (now - link[t.REFILLED_AT]) * s[t.S_REFILL] // SECOND_US
-    link[t.SPENT] = max(0, link[t.SPENT] - refill)
-    link[t.REFILLED_AT] = now
-    if link[t.SPENT] + size > s[t.S_BURST]:
-        return False
-    link[t.SPENT] += size
-    return True
-
-
-@compiled
-def announce(c: Tables, i: Any, k: Any, first: Any, end: Any) -> None:
-    """Queues `OF_MESSAGE[first:end]`, a range of deltas, for the link's next digest of ids."""
+def _announce(c: Tables, i: Any, k: Any, count: Any) -> None:
+    """Queues the deltas of `OF_MESSAGE` for the link's next digest of ids."""
     waiting, m = c.waiting[i], c.m[i]
-    for at in range(first, end):
+    for at in range(count):
         d = c.lists[t.OF_MESSAGE, at]
         entry, last, is_new = d << 4 | k, m[t.WAITING_COUNT], True
         for position in range(last):

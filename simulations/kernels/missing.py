@@ -11,17 +11,20 @@ import numpy as np
 
 from . import tree_tables as t
 from .compiled import Overflow, compiled
-from .edges import carry, flush, is_eager, is_kept, unqueue
+from .edges import flush, is_eager, unqueue
+from .pacing import dequeue, is_kept, next_batch_at, send_due_batches, send_now
 from .ranked_trees import ask_sooner, attach, hold, on_graft
-from .tree_frames import GRAFT, PUSH, send
+from .tree_frames import GRAFT, send
 
 Tables = t.Tables
 
 
 @compiled
 def deadline(c: Tables, i: Any) -> Any:
-    """The time of the node's next digest or graft, or 0 if there is none."""
-    due = c.m[i, t.DIGESTS_AT]
+    """The time of the node's next batch, digest or graft, or 0 if there is none."""
+    due, batch_at = c.m[i, t.DIGESTS_AT], next_batch_at(c, i)
+    if batch_at and (not due or batch_at < due):
+        due = batch_at
     if c.m[i, t.LACK_COUNT]:
         for d in range(c.s[t.S_DELTAS]):
             at_us = c.due[i, d]
@@ -32,7 +35,8 @@ def deadline(c: Tables, i: Any) -> Any:
 
 @compiled
 def ticked(c: Tables, i: Any) -> None:
-    """Sends the digests and grafts that are due."""
+    """Sends the batches, digests and grafts that are due."""
+    send_due_batches(c, i)
     m = c.m[i]
     if m[t.DIGESTS_AT] and c.g[t.G_NOW] >= m[t.DIGESTS_AT]:
         m[t.DIGESTS_AT] = 0
@@ -52,6 +56,8 @@ def announced(c: Tables, i: Any, k: Any, count: Any) -> None:
     is_lacking = False
     for at in range(count):
         unqueue(c, i, k, ids[at])
+        if is_kept(c, i, ids[at]):
+            dequeue(c, i, k, ids[at])
         is_lacking = is_lacking or c.held[i, ids[at], t.HOPS] == 0
     if not is_lacking:
         return
@@ -173,4 +179,4 @@ def grafted(c: Tables, i: Any, k: Any, count: Any) -> None:
                     wanted[together], ids[at] = ids[at], -1
                     together += 1
         if together:
-            carry(c, i, k, together, PUSH)
+            send_now(c, i, k, together)

@@ -29,8 +29,8 @@ EVENTS_MIN: Final = 1 << 14
 (
     S_DELTAS, S_GATHER, S_GRAFT_FIRST, S_GRAFT_NEXT, S_GRAFT_LONGEST, S_REPLY,
     S_CACHE, S_FAILURES, S_BURST, S_REFILL, S_PAYLOAD, S_TOGETHER, S_ONE_WAY, S_SPREAD, S_LOSS,
-    S_INGRESS, S_ORGS, S_GRAFT_FAR, S_DIGEST_SPACING, S_REPAIR, S_CHILDREN, S_END,
-) = range(22)  # fmt: skip
+    S_INGRESS, S_ORGS, S_GRAFT_FAR, S_DIGEST_SPACING, S_REPAIR, S_CHILDREN, S_BATCHED, S_END,
+) = range(23)  # fmt: skip
 
 # Indexes of the cell's counters. The first three have the same positions as in `layout`.
 (
@@ -43,18 +43,21 @@ COUNTER_COUNT: Final = 10
 (
     TRACE, POSTED, LATENCY, LUCK, BYTES, LINK_COUNT, TICK_AT, DIGESTS_AT, STORED_AT,
     PATIENCE, LACK_COUNT, WAITING_COUNT, PACED_UNTIL, DIGEST_BURST, PARENT, HOLD_COUNT,
-    REPAIR_LIFE, HAS_ANNOUNCED,
-) = range(18)  # fmt: skip
-NODE_COLUMNS: Final = 18
-# `STORED_AT` is when the node last trimmed its payload cache: at its last store or graft.
+    REPAIR_LIFE, HAS_ANNOUNCED, QUEUED_COUNT, BATCHING,
+) = range(20)  # fmt: skip
+NODE_COLUMNS: Final = 20
+# `STORED_AT` is when the node last trimmed its payload cache: at its last store, graft or batch.
+# `BATCHING` is the run of slots whose `BATCH_AT` is set.
 
 # Columns of `links`: the neighbour, this node's slot at the neighbour, and the edge's state.
 (
     PEER, BACK, IS_OUTLOOK, HELD, IS_CHILD, PRUNED_AT, SPENT, REFILLED_AT, UNANSWERED, LAST_AT,
-    NEEDED_AT, GRAFTING_UNTIL, REFUSED_AT, HAS_DIGEST,
-) = range(14)  # fmt: skip
-LINK_COLUMNS: Final = 14
-# `HELD` numbers the edges that the node holds, in the order of their grafts.
+    NEEDED_AT, GRAFTING_UNTIL, REFUSED_AT, HAS_DIGEST, QUEUED, BATCH_AT, NEXT_BATCH_AT,
+    FRAMES_FULL_AT,
+) = range(18)  # fmt: skip
+LINK_COLUMNS: Final = 18
+# `HELD` numbers the edges that the node holds, in the order of their grafts. `BATCH_AT` is when
+# the `QUEUED` payloads are due, and `NEXT_BATCH_AT` when the spacing ends.
 
 # Columns of `held`, which says how a delta reached a node. `HOPS` is its hop count and `SOURCE` the
 # link that delivered it; both are stored plus one. `KEPT_AT` is when it was stored, and `CAME_HOPS`
@@ -86,6 +89,8 @@ class Tables(NamedTuple):
     """The time of the next graft, by node and delta; 0 if the delta is not missing."""
     waiting: Array
     """Each node's queued announcements, packed as delta and slot."""
+    queued: Array
+    """Each node's queued payloads, packed in the same way."""
     copies: Array
     """The number of payloads received, by delta."""
     heap: Array
@@ -113,6 +118,7 @@ def tables_of(peer_count: int, delta_count: int) -> Tables:
         runs=np.zeros((peer_count, delta_count, RUN_COUNT), np.int64),
         due=np.zeros((peer_count, delta_count), np.int32),
         waiting=np.zeros((peer_count, delta_count * SLOTS_MAX), np.int32),
+        queued=np.zeros((peer_count, delta_count * SLOTS_MAX), np.int32),
         copies=np.zeros(delta_count, np.int64),
         heap=np.zeros((EVENTS_PER_NODE * peer_count + EVENTS_MIN, 3), np.int64),
         arena=np.zeros((arena_size, 2), np.uint8),

@@ -127,10 +127,9 @@ def test_the_router_knows_no_message_or_command(protocol):
     assert set(special) == {Record, Component} & set(classes)
 
 
-def test_every_component_is_in_the_peer_once_and_states_its_version(peer):
+def test_every_component_is_in_the_peer_once(peer):
     built = [type(each) for each in peer.components]
     assert sorted(built, key=str) == sorted(subclasses(Component), key=str)
-    assert all(isinstance(each.version, int) for each in built)
 
 
 def test_every_command_has_a_component(peer):

@@ -12,9 +12,6 @@ from tests.compatibility.release import (
     CURRENT,
     PROTOCOL_12,
     PROTOCOL_13,
-    RELEASE_0_10,
-    RELEASE_0_11,
-    RELEASE_0_12,
     RELEASE_0_13,
     Build,
     Federation,
@@ -23,9 +20,6 @@ from tests.compatibility.release import (
 
 from_0_8 = pytest.mark.parametrize("release", [PROTOCOL_12], indirect=True)
 from_0_9 = pytest.mark.parametrize("release", [PROTOCOL_13], indirect=True)
-from_0_10 = pytest.mark.parametrize("release", [RELEASE_0_10], indirect=True)
-from_0_11 = pytest.mark.parametrize("release", [RELEASE_0_11], indirect=True)
-from_0_12 = pytest.mark.parametrize("release", [RELEASE_0_12], indirect=True)
 from_0_13 = pytest.mark.parametrize("release", [RELEASE_0_13], indirect=True)
 
 
@@ -79,6 +73,9 @@ class Installation(Federation):
 
     def up(self, home):
         self.start(home, self.build)
+        self._wait_until_writable(home)
+
+    def _wait_until_writable(self, home):
         eventually(lambda: self.call(home, "capabilities")["can_write"])
 
     def restart(self, home, **settings):
@@ -87,10 +84,15 @@ class Installation(Federation):
         self.up(home)
 
     def install(self, build=CURRENT):
-        """Changes the release, and restarts the running nodes one after another."""
+        """Changes the release on all running nodes at once."""
         self.build = build
-        for home in list(self.running):
-            self.restart(home)
+        homes = list(self.running)
+        for home in homes:
+            self.stop(home)
+        for home in homes:
+            self.start(home, build)
+        for home in homes:
+            self._wait_until_writable(home)
 
     def write(self, name, *lines):
         file = self.folder / name

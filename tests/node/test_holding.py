@@ -171,7 +171,7 @@ def test_a_setting_never_erases_the_only_copy(in_world):
         await write(world, "acme-2", FORGOTTEN)
         assert await texts(world, HOLDER) == {KEPT, FORGOTTEN}
 
-    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_upgraded=False)
+    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_governed=False)
 
 
 @pytest.mark.parametrize("way", [*ERASING, *KEEPING])
@@ -219,7 +219,7 @@ def test_a_former_holder_gets_missed_forgets_but_none_of_later_memories(in_world
         status = await world.call(HOLDER, "forget_status", id=earlier)
         assert status["certificate"]["is_complete"]
 
-    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_upgraded=False)
+    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_governed=False)
 
 
 def test_an_outside_node_without_a_copy_does_not_fetch_the_forget(in_world):
@@ -232,7 +232,7 @@ def test_an_outside_node_without_a_copy_does_not_fetch_the_forget(in_world):
         await world.advance(5)
         assert not is_told(heard, bytes.fromhex(id)[:8])
 
-    in_world(scenario, names=(HOLDER,), is_upgraded=False)
+    in_world(scenario, names=(HOLDER,), is_governed=False)
 
 
 def test_a_peers_rule_that_nothing_was_signed_under_can_be_taken_back(in_world):
@@ -245,7 +245,7 @@ def test_a_peers_rule_that_nothing_was_signed_under_can_be_taken_back(in_world):
         await write(world, "acme-2", "Visits end at six")
         assert len(await texts(world, HOLDER)) == 3
 
-    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_upgraded=False)
+    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_governed=False)
 
 
 def test_forgets_reach_a_node_that_stopped_sharing_and_it_can_resume(in_world):
@@ -267,20 +267,7 @@ def test_forgets_reach_a_node_that_stopped_sharing_and_it_can_resume(in_world):
         await ann.gets("Visits end at six")
         assert not any(world.node(name).store.forks() for name in world.running)
 
-    in_world(scenario, names=(HOLDER,), is_upgraded=False)
-
-
-def test_a_former_holder_of_the_previous_protocol_gets_no_new_frame(in_world):
-    async def scenario(world):
-        id = await write(world, HOLDER, FORGOTTEN)
-        await configure(world, HOLDER, residency=RULE)
-        world.node(HOLDER).peer.core.contacts.get(world.node("acme-2").own.peer).version = 14
-        heard = listened(SimpleNamespace(node=world.node("acme-2")))
-        await world.call(HOLDER, "forget", ids=[id])
-        await world.advance(5)
-        assert not is_told(heard, b"forgets-owed")
-
-    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_upgraded=False)
+    in_world(scenario, names=(HOLDER,), is_governed=False)
 
 
 def test_a_recall_brings_the_read_log_back_to_a_node_with_a_narrow_interest(in_world):

@@ -7,7 +7,6 @@ import pytest
 from hive.errors import HiveError, NotPermitted, ResourceError, Unauthenticated
 from hive.federation.requests import PENDING
 from hive.memory.deltas.run import alone
-from hive.node import clocks
 from hive.node.credentials.tokens import token_hash
 from hive.node.monitoring import health
 from hive.policy.table import STALE_AFTER_MS
@@ -248,21 +247,6 @@ def test_a_node_that_joins_after_the_revert_confirms_nothing(with_partner):
         assert world.node(FIRST).standbys.digests.has_heard_from_any()
         with pytest.raises(ResourceError, match="was reverted"):
             await call_as(world, token, "list")
-
-
-def test_a_writer_of_the_previous_protocol_confirms_nothing(with_writer, monkeypatch):
-    @with_writer
-    async def scenario(world):
-        token = await issue(world, FIRST, "bot")
-        node = world.node(FIRST)
-        node.standbys.revocations.doubt(clocks.now_ms() + 1)
-        monkeypatch.setattr(type(node.network), "is_older_than", lambda *_: True)
-        writer = node.trust.node_chain(world.node(WRITER).own.inception)
-        node.standbys.digests.replica.on_pulled(writer)
-        assert node.standbys.revocations.is_in_doubt
-        monkeypatch.undo()
-        await world.advance(5)
-        assert await works(world, FIRST, token)
 
 
 def test_a_reverted_issuer_doubts_its_revocations_as_a_restored_one_does(with_writer):

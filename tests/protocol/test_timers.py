@@ -2,15 +2,13 @@
 
 from types import SimpleNamespace
 
-from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.component import Component
 from hive.protocol.timers import Timers
 from hive.wire.clock import SECOND_US
 from tests.protocol.test_peer import three_orgs
 
 
 class Alarm(Component):
-    version = ANY_VERSION
-
     def __init__(self, core):
         super().__init__(core)
         self.due_us = None

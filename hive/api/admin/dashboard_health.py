@@ -104,10 +104,8 @@ async def dashboard_expiries(call: Call) -> Expiries:
     due = partners.expiring(call.node, now_ms)
     for each in found:
         if each["kind"] == "organisation" and each["name"] in due:
-            each["is_near"], each["remedy"] = (
-                True,
-                partners.remedy(each["name"], due[each["name"]] <= now_ms),
-            )
+            each["is_near"] = True
+            each["remedy"] = partners.remedy(each["name"])
     found += [
         Expiry(
             kind="token",

@@ -29,7 +29,6 @@ from hive.node.standbys.kinds.workloads import WorkloadRules
 from hive.node.trust import signing
 from hive.trust.identity.standbys import is_issuer_key_stolen, stolen_nodes
 from hive.trust.links import keys_of
-from hive.wire.version import WORKLOAD_SALTS
 
 Custody = Annotated[str, "Where to generate keys: `file`, or the URI of a token or of Vault."]
 
@@ -86,20 +85,10 @@ async def keys_reseed(call: Call) -> View:
 
 
 async def _reseed_workloads(call: Call) -> None:
-    """Does nothing while a node has an older release, which could not sign with the new keys."""
     node = call.node
-    network = node.facades.network
-    older = sorted(
-        contact.chain.name
-        for contact in network.org_contacts()
-        if network.is_older_than(contact.peer, WORKLOAD_SALTS)
-        if not node.trust.is_locally_revoked(contact.chain)
-    )
     kept = "workloads still use the same seed"
     if not (node.address and node.identity.issuer_service.is_open):
         call.warnings.append(f"{kept}: repeat this command on a running first node or standby")
-    elif older:
-        call.warnings.append(f"{kept}: upgrade {', '.join(older)}, and repeat this command")
     else:
         await node.standbys.catch_up()
         await node.workloads.rules.reseed()

@@ -75,7 +75,7 @@ async def extend_agents(call: Call, personal: str, namespace: str, only: str = "
 
 
 def _send_to_standbys(node: Node, agent: AgentRecord) -> None:
-    # The first two carry the record at once, also to a standby of release 0.10.
+    # The first two carry the record at once.
     for kind in (SharedKeyFiles, SharedAgents, SharedRights):
         node.standbys.changed(kind.name, [agent.inception])
 

@@ -54,7 +54,6 @@ from hive.trust.identity.departures import departures
 from hive.trust.records import OrgRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId, RecordId
-from hive.wire.version import EXTENSIONS
 
 ASKED_AT_ONCE: Final = 32
 ASKED_OF_ONE_AT_ONCE: Final = 4
@@ -411,8 +410,6 @@ async def _ask(call: Call, holder: RosterEntry, held: Held, wait_s: int) -> Hold
         was_holder = node.access.is_former_holder(member.org, member.region, held.delta.header)
         if call.node.address is None or not (is_holder or was_holder):
             return HolderAnswer("not_asked")
-        if node.network.is_older_than(peer, EXTENSIONS):
-            return HolderAnswer("old_protocol")
     answer = await call.node.driver.ask(AskHolder(peer, held, wait_s * SECOND_US))
     return answer if isinstance(answer, HolderAnswer) else HolderAnswer("not_asked")
 

@@ -17,7 +17,7 @@ from hive.api.calls.pacing import paced_map
 from hive.api.coordination.listings import judge_fetched
 from hive.api.reach.gathering import Gathering
 from hive.api.reach.graph import ROUND_TIME_SHARE, STATEMENT_COUNT_MAX
-from hive.graph.evidence.lookups import ABOUT, ANSWERED, BRIEF, CHILDREN, SOURCE
+from hive.graph.evidence.lookups import ABOUT, BRIEF, CHILDREN, SOURCE
 from hive.graph.evidence.reader import EvidenceReader
 from hive.graph.model import Scope
 from hive.graph.query.partial import Lookup, PartialGraph
@@ -31,7 +31,6 @@ from hive.wire.ids import DeltaId
 T = TypeVar("T")
 
 ROUND_COUNT_MAX: Final = 24
-OLD_HOLDER: Final = "an older holder reported only disputes and confirmations"
 UNANSWERED: Final = "some holders did not answer in full, or may not see these ids"
 
 
@@ -90,7 +89,7 @@ class RemoteEvidence:
                 result, _ = await trio.to_thread.run_sync(run)
         report = self._gathering.report()
         if missing or not report["complete"]:
-            self.gap = self.gap or UNANSWERED
+            self.gap = UNANSWERED
         return result
 
     async def _apply_order(self, graph: PartialGraph) -> bool:
@@ -120,8 +119,6 @@ class RemoteEvidence:
         findings = await self._gathering.ask(
             question, ROUND_TIME_SHARE, (source,) if source else ()
         )
-        if any(not each.payload.startswith(ANSWERED) for each in findings):
-            self.gap = OLD_HOLDER
         searched = self._gathering.local_namespaces
         rest = tuple(name for name, _ in scope.namespaces if name not in searched)
         if rest and source:

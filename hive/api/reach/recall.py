@@ -45,7 +45,7 @@ async def recall_everywhere(
     lists: list[list[Entry]] = []
     for findings in await gathering.ask(question):
         deltas = findings.deltas[: depth_for(command.count) + EXTRA_COUNT_MAX]
-        # A holder of an earlier release also sends displaced versions.
+        # A holder may not know yet that a version was displaced.
         left_out = without_displaced(filter, call.node.graph.displaced).corrections.left_out(filter)
         some = [Held(0, delta, State.LIVE) for delta in deltas if delta.id not in left_out]
         held.update((each.delta.id, each) for each in some)

@@ -23,7 +23,6 @@ from hive.trust.identity.clones import Source, clones_in, descends
 from hive.trust.identity.standbys import has_standby_mark, is_full_standby
 from hive.trust.revocation import RETIRED
 from hive.wire.ids import Inception, PeerId, peer_id
-from hive.wire.version import POOLS
 
 DETECTION_S: Final = 45
 POLL_S: Final = 0.5
@@ -85,7 +84,7 @@ class Plan:
             raise ConfigError(f"{self.name} cannot succeed itself", hint="name another with --to")
         found = [member for member, _ in self._others if member.node in nodes]
         if not found:
-            hint = "a successor must be running, unrevoked and of release 0.9 or later"
+            hint = "a successor must be running and unrevoked"
             raise StateError(f"{to} does not answer", hint=hint)
         if len(found) > 1:
             hint = f"give a label: {', '.join(map(label_of, found))}"
@@ -177,8 +176,7 @@ class Plan:
             return
         self.left_behind += (f"{item.contents}, if any" for item in items_that(Retire.REFUSED))
         if await self._stays_connected(peer, detection_s):
-            is_old = node.network.is_older_than(peer, POOLS)
-            remedy = "upgrade or stop it" if is_old else "try again in a minute, or stop it"
+            remedy = "try again in a minute, or stop it"
             self.obstacles.append(f"{self.name} is connected, but cannot be drained: {remedy}")
 
     async def _stays_connected(self, peer: PeerId, detection_s: float) -> bool:
@@ -189,8 +187,6 @@ class Plan:
             contact = network.contact(peer)
             return not network.is_connected(peer) or bool(contact and contact.is_dead)
 
-        if network.is_older_than(peer, POOLS):
-            return network.is_connected(peer)
         await until(is_gone, POLL_S, detection_s)
         return not is_gone()
 
@@ -239,9 +235,8 @@ class Plan:
             return other == self.subject.node or not answer.holdings.is_draining
         if entry is None or entry.is_removed:
             return False
-        is_asked = entry.member.org == node.own.org
-        if is_asked and not node.network.is_older_than(entry.peer, POOLS):
-            return False
+        if entry.member.org == node.own.org:
+            return False  # it was asked, and did not answer
         contact = node.network.contact(entry.peer)
         return node.network.is_connected(entry.peer) or bool(contact and not contact.is_dead)
 

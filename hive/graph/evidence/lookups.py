@@ -1,7 +1,4 @@
-"""The lookups of a graph question that ask for evidence, and a holder's answer to them.
-
-A node before protocol 7 reads each as `object`, and so still returns disputes and confirmations.
-"""
+"""The lookups of a graph question that ask for evidence, and a holder's answer to them."""
 
 from __future__ import annotations
 

@@ -27,10 +27,7 @@ T = TypeVar("T")
 
 Lookup = tuple[str, str]
 """`subject`, `object`, `name`, `spelling` or `versions` with a name; `all`; or a kind of
-`hive.graph.evidence.lookups`.
-
-A node before protocol 7 reads a kind that it does not know as `object`.
-"""
+`hive.graph.evidence.lookups`."""
 
 
 def statements(

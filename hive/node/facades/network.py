@@ -139,11 +139,6 @@ class Network:
         """True for a peer with an open stream, and for this node."""
         return peer == self._core.own.peer or peer in self._core.connected
 
-    def is_older_than(self, peer: PeerId, protocol: int) -> bool:
-        """True if the wire protocol agreed with a peer is known and below `protocol`."""
-        contact = self._peer.known.get(peer)
-        return contact is not None and 0 < contact.version < protocol
-
     def is_fresh(self) -> bool:
         """True if a recent freshness statement allows this node to write."""
         return self._core.freshness.is_fresh(clocks.read())

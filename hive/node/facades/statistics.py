@@ -118,9 +118,6 @@ class Statistics:
         """The namespaces outside the interest that still store a forgotten text."""
         return self._peer.early_forgets.unerased_namespaces()
 
-    def has_neighbour_without_early_forgets(self) -> bool:
-        return self._peer.forget_exchange.has_older_neighbour
-
     def store_shares(self) -> list[StoreShare]:
         """Each organisation's use of the store, largest first."""
         totals = self._core.quotas.totals()

@@ -91,10 +91,7 @@ class RenewalLetter(Record):
 @record("renewal-with-chain", 1, bytes_max=SEAL_BYTES_MAX + 1_024)
 @dataclass(frozen=True, slots=True)
 class RenewalWithChain(Record):
-    """A renewal request with the sender's records, for an issuer that has not seen them.
-
-    Release 0.1 lacks this message, so it also shows that the sender enforces policies.
-    """
+    """A renewal request with the sender's records, for an issuer that has not seen them."""
 
     letter: Annotated[bytes, Octets(1, RECORD_BYTES_MAX)]
     records: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 64)]

@@ -108,8 +108,7 @@ class IssuerServer:
                 renewal = RenewalLetter.from_body_untrusted(untrusted)
                 if renewal.kind == HAND_OVER and self._standby_keys:
                     return await self._standby_keys.answer(renewal)
-                made = await signing.run(service.renew, renewal, may_be_legacy=True, is_remote=True)
-                return await self._reply(*made)
+                return await self._reply(*await signing.run(service.renew, renewal, is_remote=True))
             case RenewalWithChain.LABEL:
                 request = RenewalWithChain.from_body_untrusted(untrusted)
                 renewal = RenewalLetter.from_body_untrusted(request.letter)

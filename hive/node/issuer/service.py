@@ -496,8 +496,6 @@ class IssuerService:
         if use:
             require_record_name(use.name)
         now_ms, place = signing.record_time_ms(), self._place(invite, request)
-        if self.vouching:
-            self.vouching.check_joiner(request.storage_backends, now_ms)
         backends = self._tagged(with_use(with_keys(place.storage_backends, ()), use), now_ms)
         return issue_node(
             issuer,
@@ -587,19 +585,13 @@ class IssuerService:
     # Renewal.
 
     def renew(
-        self, letter: RenewalLetter, *, may_be_legacy: bool = False, is_remote: bool = False
+        self, letter: RenewalLetter, *, is_remote: bool = False
     ) -> tuple[RenewalReply, bytes]:
         """Renews a record of this organisation for the holder of its key.
 
         Only an identity's newest record is renewed, so a replayed request gets the earlier result.
-        `may_be_legacy` means that the sender may run release 0.1, and `is_remote` that it is
-        another node.
+        `is_remote` means that the sender is another node.
         """
-        if may_be_legacy and self.vouching and letter.kind in (RENEW_NODE, REBIRTH):
-            try:
-                self.vouching.check_legacy_node(signing.record_time_ms())
-            except NotPermitted as error:  # not counted, because a newer node retries
-                return RenewalReply((), b"", str(error)), b""
         reply, made = self.answer(letter.kind, lambda: self._renew(letter, is_remote))
         if reply.refusal:
             reply = RenewalReply(self._revocation_of(letter), b"", reply.refusal)

@@ -1,8 +1,7 @@
 """Reports that writes reach this node faster than it takes them. Call these on the event loop.
 
 A backlog waits in three places. Flow control keeps most of it at the neighbours. What they have
-sent waits in the inbox, and so does everything from an older release. What has left their caches
-is fetched by reconciliation.
+sent waits in the inbox. What has left their caches is fetched by reconciliation.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from hive.errors import Refused
-from hive.node.monitoring import backlog, missing_writes, own_record, pool
+from hive.node.monitoring import missing_writes, own_record, pool
 from hive.node.monitoring.federation import fleet, recovery, shared_state
 from hive.node.monitoring.refused_writes import write_findings
 from hive.node.monitoring.resources import disk, postgres, search, store
@@ -40,9 +40,6 @@ _AFTER_FAILED_RENEWAL: Final = (
 OVERFLOW: Final = (
     "This node has more forgets waiting for their logs than it can track, so its answers "
     "leave out the forgetting organisation's entries in those namespaces."
-)
-OLDER_SENDER: Final = (
-    "This node is behind a node of an older release, so its answers may include forgotten memories."
 )
 
 
@@ -132,12 +129,4 @@ def _missing_forget_findings(node: Node, may_read: Callable[[str], bool]) -> lis
     if any(not name or may_read(name) for name in statistics.overflowed_namespaces()):
         remedy = "Use another node until this one has caught up."
         return [Code.FORGETS_MISSING.finding(OVERFLOW, remedy)]
-    if not statistics.has_neighbour_without_early_forgets():
-        return []
-    is_behind = (
-        node.store.write_failure is not None
-        or backlog.measure(node).is_behind
-        or any(map(may_read, statistics.over_quota_namespaces()))
-    )
-    remedy = "Upgrade that node, or use another one."
-    return [Code.FORGETS_MISSING.finding(OLDER_SENDER, remedy)] if is_behind else []
+    return []

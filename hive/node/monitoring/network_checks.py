@@ -14,10 +14,10 @@ from hive.node.network.reachability import isolation
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.reporting.findings import Code, Finding, sentence
-from hive.node.reporting.logs import UPGRADE_HINT, described
+from hive.node.reporting.logs import described
 from hive.transport.datagrams.udp import UdpConfig
 from hive.trust.identity.departures import departures
-from hive.wire.version import OWN
+from hive.wire.version import OWN, UPGRADE_HINT
 
 ADDRESSES_SHOWN_MAX: Final = 4
 

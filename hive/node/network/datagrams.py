@@ -121,6 +121,8 @@ class Datagrams:
         return ev.Endpoint(*address)
 
     def _reached(self, reached: wire.PeerReached) -> None:
+        if self.apart is not None and self.apart.address == reached.address:
+            self.apart = None  # one of the two nodes was upgraded
         self._post(ev.Reached(reached.peer_id, self._endpoint(reached.address), reached.version))
 
     def _unreachable(self, failed: wire.PeerUnreachable) -> None:

@@ -25,7 +25,6 @@ from hive.transport.frames import StreamPeer
 from hive.trust.identity.standbys import is_full_standby, is_marked
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record, label_of_untrusted
-from hive.wire.version import POOLS
 
 CHECK_S: Final = 0.25
 """How soon a request notices that its link has closed."""
@@ -99,10 +98,10 @@ class Channel:
         return self._standbys[node]
 
     def link_to(self, peer: PeerId) -> Link | None:
-        """None unless the peer is a connected standby whose release has pools."""
+        """None unless the peer is a connected standby."""
         links = self._driver.links
         contact = self._facades.network.contact(peer)
-        if not (links and contact and contact.version >= POOLS and peer in links.peers):
+        if not (links and contact and contact.is_greeted and peer in links.peers):
             return None
         link = links.link_to(peer)
         return link if self._accept_or_pause(peer, link.end.inception) else None

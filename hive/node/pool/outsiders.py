@@ -22,7 +22,6 @@ from hive.node.pool.voting import Voting, now_us
 from hive.protocol.certified_log.entries import Voter
 from hive.protocol.pool.frames import PoolFrame
 from hive.wire.ids import PeerId
-from hive.wire.version import POOLS
 
 _RIVALS: Final = b"rivals"
 """The pool's generation and the rivals' peer ids in hex, separated by spaces."""
@@ -93,7 +92,7 @@ class Outsiders:
             peer: links.link_to(peer)
             for peer in node.network.linked_peers()
             if peer in links.peers and peer not in self._membership.standbys
-            if (contact := node.network.contact(peer)) and contact.version >= POOLS
+            if (contact := node.network.contact(peer)) and contact.is_greeted
         }
         for peer, link in linked.items():
             if link.end.org == node.own.org and self._greeted.get(peer) is not link:

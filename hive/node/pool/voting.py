@@ -29,7 +29,6 @@ from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.randomness import Stream
-from hive.wire.version import POOLS
 
 HEARTBEAT_S: Final = HEARTBEAT_US / SECOND_US
 ECHO_WAIT_US: Final = HEARTBEAT_US // 4
@@ -210,9 +209,6 @@ class Voting:
         membership.is_alone = is_first
         if is_revoked:
             membership.election = None
-        for peer in membership.standbys:
-            if node.network.is_connected(peer) and node.network.is_older_than(peer, POOLS):
-                membership.greeted(peer, None, now_us())
 
     def _follow_trust(self) -> None:
         node = self._node

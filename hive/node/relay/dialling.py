@@ -18,7 +18,6 @@ from hive.transport.stream_config import StreamConfig
 from hive.transport.tls.contexts import TlsContexts
 from hive.transport.tls.proxy import Proxy, ProxyError
 from hive.wire.schema import label_of_untrusted
-from hive.wire.version import RELAYED_REQUESTS
 
 DEADLINE_S: Final = 20
 
@@ -42,13 +41,13 @@ class Exchange(Protocol):
 
 @asynccontextmanager
 async def anonymous_stream(
-    address: str, deadline_s: float, proxy: Proxy | None, version_min: int = 0
+    address: str, deadline_s: float, proxy: Proxy | None
 ) -> AsyncIterator[FrameStream]:
     """A stream to an unauthenticated server. Any failure in the block is a `TransportError`."""
     streams = SOCKETS.get().streams(StreamConfig(), TlsContexts(None, ()), EmptyTrust(), proxy)
     try:
         with trio.fail_after(deadline_s):
-            stream = await streams.dial_unsafe_for_enrolment(parse_seed(address), version_min)
+            stream = await streams.dial_unsafe_for_enrolment(parse_seed(address))
             try:
                 yield stream
             finally:
@@ -67,11 +66,9 @@ async def exchange(
 ) -> bytes:
     """Sends one frame and returns its untrusted answer. `address` may be a relayed `Route`."""
     route = Route.parse(address)
-    version_min = 0
     if route.target:
         payload = ForwardRequest(route.target, route.is_to_issuer, payload).to_body()
-        version_min = RELAYED_REQUESTS
-    async with anonymous_stream(route.address, deadline_s, proxy, version_min) as stream:
+    async with anonymous_stream(route.address, deadline_s, proxy) as stream:
         await stream.send(payload)
         if not (untrusted := await stream.receive()):
             raise TransportError("connection closed without a response")

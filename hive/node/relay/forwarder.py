@@ -29,7 +29,6 @@ from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
-from hive.wire.version import RELAYED_REQUESTS
 
 TOKEN_BYTES: Final = 32 * 1_024
 """A request costs one token, and one more for each of this many bytes."""
@@ -101,8 +100,6 @@ class Forwarder:
                 if request.is_to_issuer:
                     self._issuer_order.put(peer, -1)
                 return untrusted
-        if self._is_too_old(request):
-            return ForwardRefusal(messages.TOO_OLD).to_body()
         return ForwardRefusal(messages.NO_ANSWER if peers else messages.NO_CONTACT).to_body()
 
     def _candidates(self, request: ForwardRequest) -> list[PeerId]:
@@ -110,13 +107,6 @@ class Forwarder:
         targets = Target(own.peer, own.org), *self.targets()
         peers = [target.peer for target in targets if _is_for(request, target.peer, target.org)]
         return sorted(peers, key=lambda peer: self._issuer_order.get(peer) or 0)[:TRIED_COUNT_MAX]
-
-    def _is_too_old(self, request: ForwardRequest) -> bool:
-        return any(
-            _is_for(request, contact.peer, contact.chain.org)
-            for contact in self._facades.network.contacts()
-            if 0 < contact.version < RELAYED_REQUESTS and not contact.is_dead
-        )
 
     async def _ask(self, peer: PeerId, forwarded: ForwardRequest, subnet: bytes) -> bytes:
         # A counter would repeat after a restart, and could match a late answer.

@@ -1,4 +1,4 @@
-"""What a relay receives and answers on anonymous streams, from protocol 11."""
+"""What a relay receives and answers on anonymous streams."""
 
 from __future__ import annotations
 
@@ -17,13 +17,11 @@ RECORD_COUNT_MAX: Final = 4_096
 RECORDS_BYTES_MAX: Final = 256 * 1_024
 NO_CONTACT: Final = "no-contact"
 NO_ANSWER: Final = "no-answer"
-TOO_OLD: Final = "too-old"
 BUSY: Final = "busy"
 NOT_RELAYED: Final = "not-relayed"
 _REASONS: Final = {
     NO_CONTACT: "{} is not connected to this relay",
     NO_ANSWER: "{} did not answer this relay",
-    TOO_OLD: "{} needs hive 0.7 or later to be reached through a relay",
     BUSY: "this relay is busy; try again",
 }
 

@@ -32,7 +32,6 @@ from hive.transport.tls.proxy import Proxy
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import PeerId, peer_id
-from hive.wire.version import RELAYED_REQUESTS
 
 if TYPE_CHECKING:
     from hive.transport.frames import FrameStream
@@ -180,9 +179,7 @@ class Poller:
 
     async def _poll(self, relay: Relay) -> bool:
         """Answers one request. False if the relay closed the stream without one."""
-        async with anonymous_stream(
-            relay.address, POLL_DEADLINE_S, self.proxy, RELAYED_REQUESTS
-        ) as stream:
+        async with anonymous_stream(relay.address, POLL_DEADLINE_S, self.proxy) as stream:
             await stream.send(RelayPoll(self.prove(relay.peer)).to_body())
             if not (untrusted := await stream.receive()):
                 return False

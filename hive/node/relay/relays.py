@@ -22,7 +22,6 @@ from hive.trust.identity.departures import departures
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX
 from hive.wire.codec import Array, Fields, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Inception, PeerId, peer_id
-from hive.wire.version import RELAYED_REQUESTS
 
 META: Final = "relays"
 SAVED_COUNT_MAX: Final = 32
@@ -76,12 +75,11 @@ class Relays:
         self._is_dialled = is_dialled
 
     def contacts(self) -> list[KnownPeer]:
-        """The live contacts that take requests over a link, the most surely reachable first."""
+        """The live contacts, the most surely reachable first."""
         found = [
             contact
             for contact in self._facades.network.contacts()
             if contact.record and contact.is_reached and not contact.is_dead
-            if contact.version >= RELAYED_REQUESTS
             if self._facades.records.live_chain(contact.chain.leaf)
         ]
         found.sort(key=lambda contact: not self._is_dialled(contact.peer))
@@ -107,8 +105,6 @@ class Relays:
         found = {relay.address: relay for relay in self.live()}
         present = {contact.peer for contact in self.contacts()} | {self._facades.own.peer}
         for relay in self._saved():
-            if self._facades.network.is_older_than(relay.peer, RELAYED_REQUESTS):
-                continue
             if relay.peer not in present and not self._is_revoked(relay):
                 found.setdefault(relay.address, relay)
         return list(found.values())[:SAVED_COUNT_MAX]

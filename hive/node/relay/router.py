@@ -19,7 +19,6 @@ from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.limits.bounded import BoundedMap
 from hive.transport.tls.proxy import Proxy
 from hive.wire.schema import label_of_untrusted
-from hive.wire.version import RELAYED_REQUESTS
 
 ROUTE_COUNT_MAX: Final = 1_024
 
@@ -39,7 +38,7 @@ class Router:
 
     def route_to(self, contact: KnownPeer) -> str:
         """Nodes behind one NAT share an address, so their routes also name the node."""
-        if contact.version >= RELAYED_REQUESTS and self.relays.is_behind_nat(contact):
+        if contact.is_greeted and self.relays.is_behind_nat(contact):
             return str(Route.to_node(address_of(contact), contact.peer))
         return address_of(contact)
 

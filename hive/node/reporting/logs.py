@@ -13,14 +13,11 @@ from hive.node import clocks
 from hive.protocol import events
 from hive.protocol.limits.bounded import BoundedMap
 from hive.wire.clock import HOUR_US
-from hive.wire.version import Versions
+from hive.wire.version import UPGRADE_HINT, Versions
 
 if TYPE_CHECKING:
     from hive.transport.datagrams.events import VersionsApart
 
-UPGRADE_HINT: Final = (
-    "upgrade the older of the two nodes; upgrade a federation one node at a time, oldest first"
-)
 APART_COUNT_MAX: Final = 1_024
 """The most addresses with an incompatible protocol version that are remembered."""
 _LEVELS = {"debug": 10, "info": 20, "warning": 30, "error": 40}

@@ -7,22 +7,17 @@ from typing import Final
 
 import trio
 
-from hive.errors import MalformedFrame, TransportError
 from hive.node.inventory.declarations import INVITES
 from hive.node.inventory.items import Item, Retire
 from hive.node.inventory.stored import items_that, left_in_retirement
 from hive.node.retirement.holdings import REPLY_S
 from hive.node.retirement.host import Host
-from hive.node.retirement.messages import DIGEST_COUNT_MAX, Contents, LogLengths
+from hive.node.retirement.messages import DIGEST_COUNT_MAX, Contents
 from hive.node.standbys.channel import Session
 from hive.node.standbys.index import ROWS_PER_TURN
 from hive.node.standbys.kind import Kind
 
 HISTORY_KINDS: Final = tuple(kind for item in items_that(Retire.HISTORY) for kind in item.kinds)
-_OF_RELEASE_0_9: Final = Contents(
-    histories=("subject-cases", "erasure-receipts", "captures", "imports"),
-    left_behind=("Settings (config.toml), and other files that release 0.9 does not list",),
-)
 
 
 def own_contents(node: Host) -> Contents:
@@ -41,17 +36,8 @@ def own_contents(node: Host) -> Contents:
 
 
 async def ask_contents(node: Host, session: Session) -> Contents:
-    """Release 0.9 refuses the request, which looks like a lost reply.
-
-    So a node counts as such only if it twice fails to answer this, but answers an older request.
-    """
-    channel = node.standbys.channel
-    for _ in range(2):
-        try:
-            return Contents.from_body_untrusted(await channel.ask(session, Contents(), REPLY_S))
-        except (MalformedFrame, TransportError):
-            await channel.ask(session, LogLengths(), REPLY_S)
-    return _OF_RELEASE_0_9
+    untrusted = await node.standbys.channel.ask(session, Contents(), REPLY_S)
+    return Contents.from_body_untrusted(untrusted)
 
 
 async def stranded_histories(node: Host, regions: Collection[str]) -> dict[Item, set[str]]:

@@ -22,7 +22,6 @@ from hive.trust.records import SEAL_BYTES_MAX
 from hive.wire.codec import Array, Flag, Text
 from hive.wire.ids import Inception, peer_id
 from hive.wire.schema import Record, record
-from hive.wire.version import POOLS
 
 NODE_COUNT_MAX: Final = 64
 """How many nodes a survey asks."""
@@ -66,7 +65,7 @@ class Survey:
         self.answered = answered
         """This node comes first."""
         self.silent = silent
-        """The nodes that are down, out of reach, or older than release 0.9."""
+        """The nodes that are down or out of reach."""
 
     def find(self, node: bytes) -> Holder | None:
         return next((holder for holder in self.answered if holder.member.node == node), None)
@@ -164,7 +163,7 @@ class HoldingsService:
             try:
                 return await attempt()
             except TransportError:
-                if not node.network.is_connected(peer) or node.network.is_older_than(peer, POOLS):
+                if not node.network.is_connected(peer):
                     raise
         return await attempt()
 

@@ -69,7 +69,7 @@ class MovedAgents:
                 node.standbys.digests.include(writer)
                 try:
                     await self._repeat_token_revocations(writer, agents)
-                except HiveError as error:  # it is off, or runs release 0.9
+                except HiveError as error:  # it is off
                     node.log.write("debug", "retirement_step", step="follow", reason=str(error))
         return has_writer
 

@@ -7,8 +7,7 @@ offline, restored or reverted gets what it lacks from any other node, even from 
   read and add rows. Each kind checks the shape and the number of the rows that it takes.
 - The channel admits no node of another organisation.
 - A node forwards the rows that are new to it, so the links need not form a full mesh.
-- Revoked credentials come first, and have a comparison of their own. Nodes below wire protocol 15
-  know only that kind, and exchange it only with the nodes that may hold the same tokens.
+- Revoked credentials come first, and have a comparison of their own.
 """
 
 from __future__ import annotations
@@ -23,18 +22,17 @@ from hive.errors import NotPermitted
 from hive.node.facades.all import Facades
 from hive.node.reporting.logs import Log
 from hive.node.standbys.channel import Admit, Channel, Session
-from hive.node.standbys.exchange import Exchange, peer_of
+from hive.node.standbys.exchange import Exchange
 from hive.node.standbys.messages import Compare, Differences, Rows
 from hive.node.standbys.remote import Remote
 from hive.node.standbys.replica import Ask, Replica
 from hive.node.standbys.revoked_tokens import RevokedHashes
 from hive.trust.identity.clones import source_revocation, sources_of
-from hive.trust.identity.standbys import has_standby_mark, is_full_standby, is_marked
+from hive.trust.identity.standbys import has_standby_mark, is_full_standby
 from hive.trust.records import NodeRecord
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import Inception, PeerId, RecordId
-from hive.wire.version import ORG_DIGESTS
 
 PULL_INTERVAL_S: Final = 600
 """For a node that holds none of this node's tokens. A new link or a failure causes a pull too."""
@@ -59,13 +57,9 @@ class DigestReplica(Replica):
         if record is None or source_revocation(trust, record):
             raise NotPermitted(f"{peer.name} is a clone of a revoked node")
 
-    def kinds_for(self, peer: Chain) -> list[str]:
-        is_old = self._facades.network.is_older_than(peer_of(peer), ORG_DIGESTS)
-        return [RevokedHashes.name] if is_old else list(self.kinds)
-
     async def pull(self, peer: Chain, ask: Ask) -> bool:
-        """Compares one kind at a time: an old node would ignore revocations among other kinds."""
-        for kind in self.kinds_for(peer):
+        """Compares one kind at a time, so that revocations do not wait for the other kinds."""
+        for kind in self.kinds:
             await self._pull_kinds(peer, ask, [kind])
         if RevokedHashes.name not in self.errors:
             self.on_pulled(peer)
@@ -102,9 +96,9 @@ class DigestExchange(Exchange):
         replica = DigestReplica(facades, revoked, admit, log)
         super().__init__(facades, channel, replica, routes_to, log)
         replica.on_new_rows = self.changed
-        replica.on_pulled = self._pulled
+        replica.on_pulled = lambda peer: self.on_informed(peer)
         self.on_informed: Callable[[Chain], None] = lambda peer: None
-        """Called after each pull from a node that gets the revocations of this one."""
+        """Called after each pull of the revoked credentials from another node."""
         self._standbys = standbys
         self._included: set[bytes] = set()
         self._issuer: bytes | None = None
@@ -141,7 +135,7 @@ class DigestExchange(Exchange):
                 trust, own.record, chain.leaf
             ):
                 holders.setdefault(chain.identity, chain)
-            elif not network.is_older_than(peer_of(chain), ORG_DIGESTS):
+            else:
                 others.append(chain)
         if self._issuer and not (holders or others):
             others += self._unrevoked([self._issuer])
@@ -172,11 +166,7 @@ class DigestExchange(Exchange):
         return remote
 
     async def answer_compare(self, session: Session, request: Compare) -> Differences:
-        own = self._facades.own
         peer = session.peer
-        is_old = self._facades.network.is_older_than(peer_of(peer), ORG_DIGESTS)
-        if is_old and not is_marked(self._facades.trust, own.org, own.inception):
-            self.include(peer.identity)  # it may have taken over this node's agents
         reply = await super().answer_compare(session, request)
         if reply.kinds and peer.identity not in self._remotes:
             self._visitors[peer.identity] = trio.current_time() + VISIT_S
@@ -184,11 +174,6 @@ class DigestExchange(Exchange):
         return reply
 
     # Waiting.
-
-    def _pulled(self, peer: Chain) -> None:
-        is_old = self._facades.network.is_older_than(peer_of(peer), ORG_DIGESTS)
-        if peer.identity in self.token_holders or not is_old:
-            self.on_informed(peer)
 
     def resumed(self) -> None:
         self._follow_members()

@@ -1,6 +1,6 @@
 """The messages between standbys. Only `Hello` and `Sealed` travel in the clear.
 
-They are payloads of anonymous streams and of link requests, which an older node declines.
+They are payloads of anonymous streams and of link requests.
 """
 
 from __future__ import annotations

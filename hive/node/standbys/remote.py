@@ -119,7 +119,7 @@ class Remote:
         return await self._attempt(self._push)
 
     def _has_unsent(self) -> bool:
-        return any(map(self._unsent.get, self._replica.kinds_for(self.chain)))
+        return any(map(self._unsent.get, self._replica.kinds))
 
     async def _keep_pushing(self) -> None:
         is_stored = True
@@ -182,7 +182,7 @@ class Remote:
     async def _push(self, session: Session) -> bool:
         """Sends the keys that are unsent now. The peer's pulls retry what it fails to store."""
         is_stored = True
-        for kind in self._replica.kinds_for(session.peer):
+        for kind in self._replica.kinds:
             unsent = self._unsent.get(kind, {})
             keys = list(unsent)
             while keys:

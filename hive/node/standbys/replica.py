@@ -66,10 +66,6 @@ class Replica:
         """Raises `NotPermitted` unless this node may exchange these kinds with the peer."""
         self.require_standby(peer)
 
-    def kinds_for(self, peer: Chain) -> list[str]:
-        """The kinds that this node sends to the peer and asks it for."""
-        return list(self.kinds)
-
     def require_standby(self, peer: Chain) -> None:
         """Raises `NotPermitted` unless both this node and the peer are full standbys."""
         trust = self._facades.trust
@@ -158,7 +154,7 @@ class Replica:
 
     async def pull(self, peer: Chain, ask: Ask) -> bool:
         """Merges the peer's rows that differ from this node's. False if some were not stored."""
-        await self._pull_kinds(peer, ask, self.kinds_for(peer))
+        await self._pull_kinds(peer, ask, self.kinds)
         return not self.errors
 
     async def _pull_kinds(self, peer: Chain, ask: Ask, kinds: Iterable[str]) -> None:

@@ -19,7 +19,6 @@ from hive.node.standbys.digests import DigestExchange
 from hive.node.standbys.revoked_tokens import RevokedHashes
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore
-from hive.trust.identity.standbys import is_full_standby, is_marked
 from hive.trust.records import NodeRecord
 from hive.trust.verification.chain import Chain
 
@@ -102,21 +101,8 @@ class RevocationState:
                 "identity",
                 hint="start a node that has the organisation's issuer key",
             )
-        answering = [remote for remote in self._digests.holder_remotes() if remote.is_answering]
-        if not answering:
+        if not any(remote.is_answering for remote in self._digests.holder_remotes()):
             return None
         if reason := self._digests.replica.errors.get(RevokedHashes.name):
             return ResourceError(reason, hint="`hive token list` shows the remedy")
-        if not all(remote.failure for remote in answering):
-            return None
-        trust = self._facades.trust
-        own = self._facades.own
-        is_outdated = not is_full_standby(trust, own.org, own.inception)
-        if not (is_outdated and is_marked(trust, own.org, own.inception)):
-            return None
-        names = ", ".join(remote.chain.name for remote in answering)
-        return ResourceError(
-            f"this standby lacks the current issuer key, and gets no revocations from {names}",
-            hint=f"upgrade {names} to hive 0.11 or later, or run `hive invite {own.name} "
-            "--standby` there and `hive join INVITE` here",
-        )
+        return None

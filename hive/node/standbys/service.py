@@ -95,7 +95,7 @@ class Standbys(Exchange):
             self._log.write("error", "standby_state_failed", kind=kind.name, reason=str(error))
 
     async def deliver_revoked_tokens(self, hashes: Sequence[str]) -> list[str]:
-        """Like `deliver`, in both exchanges: a standby of release 0.10 has only this one.
+        """Like `deliver`, both as rows of the token table and as digests.
 
         It names only the unreached nodes that may hold the tokens.
         """

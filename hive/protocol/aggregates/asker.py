@@ -35,7 +35,6 @@ from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Inception, PeerId, RecordId
 from hive.wire.schema import Record
-from hive.wire.version import AGGREGATES
 
 CHARGE_TIME_DIVISOR: Final = 5
 """The last fifth of the timeout is reserved for the commit, the computation and the response."""
@@ -90,7 +89,6 @@ class AggregateAsker(Component):
 
     frames = (AggregateResponse,)
     commands = (Aggregate,)
-    version = AGGREGATES
 
     def __init__(
         self,
@@ -179,7 +177,7 @@ class AggregateAsker(Component):
         attempts, prefix = inquiry.attempts, inquiry.voucher.namespace
         until_us = now.monotonic_us + inquiry.command.timeout_us // HEDGE_DIVISOR
         for holder in self._routing.candidates(prefix) if len(attempts) < TRIED_COUNT_MAX else ():
-            if holder.peer not in attempts and not holder.is_dead and holder.version >= AGGREGATES:
+            if holder.peer not in attempts and not holder.is_dead and holder.is_greeted:
                 attempts[holder.peer], inquiry.hedge_at_us = Attempt(holder.chain), until_us
                 self._routing.connect(holder.peer, now)
                 return []

@@ -62,7 +62,6 @@ from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record
-from hive.wire.version import AGGREGATES
 
 PAD_US: Final = 40 * MILLISECOND_US
 ANSWERED_COUNT_MAX: Final = 64
@@ -110,7 +109,6 @@ class AggregateHolder(Component):
 
     frames = (AggregateRequest,)
     commands = (Computed,)
-    version = AGGREGATES
 
     def __init__(
         self,

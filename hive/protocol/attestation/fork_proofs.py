@@ -15,7 +15,7 @@ from typing import Final
 from hive.errors import MalformedFrame
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.proofs.fork import ForkProof, parse_fork_untrusted
-from hive.protocol.component import ANY_VERSION, Component, Cost
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import ForkNews, SendFrame
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
@@ -43,7 +43,7 @@ TELLERS_MAX: Final = 256
 class ForkProofs(Component):
     """Verifies fork proofs, applies their quarantines and forwards them."""
 
-    version = ANY_VERSION
+    connects_before_greeting = True
     frames = unbilled_frames = (Forks,)
 
     def __init__(self, core: Core, write_queue: WriteQueue) -> None:

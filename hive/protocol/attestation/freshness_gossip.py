@@ -22,7 +22,7 @@ from typing import Final, TypeAlias
 
 from hive.lazy_dataclass import dataclass
 from hive.policy.epochs import UNKNOWN_EPOCH, epoch_root
-from hive.protocol.component import ANY_VERSION, Component, Cost
+from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import SMALL_TALK_BYTES_MAX, SendDatagram, SendFrame, SignAs, small_talk
 from hive.protocol.limits.backoff import Delays, Retry
@@ -35,7 +35,6 @@ from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import Digest, Inception, PeerId, RecordId
 from hive.wire.schema import Record
-from hive.wire.version import MEMBER_FRESHNESS, OWN_AUTHORITY
 
 Say: TypeAlias = Callable[[PeerId, bytes], SendFrame | SendDatagram]
 """Builds the effect that sends a payload, on a stream or as a datagram."""
@@ -50,9 +49,7 @@ class _Audience(Enum):
 
     SUBSCRIBERS = auto()
     OWN_ORG = auto()
-    TEAM = auto()
-    """The subscribers whose release counts member signers."""
-    OWN_ORG_AND_TEAM = auto()
+    BOTH = auto()
 
 
 @dataclass(slots=True)
@@ -71,7 +68,7 @@ class FreshnessGossip(Component):
     `admit` passes a statement that was signed here to `RecordSync`, which then calls `heard`.
     """
 
-    version = ANY_VERSION
+    connects_before_greeting = True
     has_upkeep = True
     frames = (StatementsWanted,)
 
@@ -268,23 +265,16 @@ class FreshnessGossip(Component):
         trust = self.core.trust
         if self.core.freshness.is_internal(statement):
             return _Audience.OWN_ORG
-        if not trust.is_by_member_signer(statement):
-            return _Audience.SUBSCRIBERS
         is_own = trust.org_of(RecordId(statement.issuer_record)) == trust.own_org
-        return _Audience.OWN_ORG_AND_TEAM if is_own else _Audience.TEAM
+        if is_own and trust.is_by_member_signer(statement):
+            return _Audience.BOTH
+        return _Audience.SUBSCRIBERS
 
     def _is_for(self, peer: PeerId, audience: _Audience, *, is_subscriber: bool) -> bool:
-        if audience is _Audience.SUBSCRIBERS:
-            return is_subscriber
+        is_own = self.core.contacts.org_of(peer) == self.core.own.org
         if audience is _Audience.OWN_ORG:
-            return self._takes_internal(peer)
-        if audience is _Audience.OWN_ORG_AND_TEAM and self._takes_internal(peer):
-            return True
-        return is_subscriber and self.core.contacts.speaks(peer, MEMBER_FRESHNESS)
-
-    def _takes_internal(self, peer: PeerId) -> bool:
-        contacts = self.core.contacts
-        return contacts.org_of(peer) == self.core.own.org and contacts.speaks(peer, OWN_AUTHORITY)
+            return is_own
+        return is_subscriber or (is_own and audience is _Audience.BOTH)
 
     # Subscriptions.
 

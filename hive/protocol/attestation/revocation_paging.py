@@ -20,7 +20,6 @@ from hive.wire.codec import Array, Flag, Octets
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import DIGEST_BYTES, PeerId, RecordId
 from hive.wire.schema import Record, record
-from hive.wire.version import RECOVERY
 
 SILENCE_US: Final = 10 * SECOND_US
 """A peer that sends no page for this long may be replaced by another."""
@@ -58,7 +57,6 @@ class _List:
 class RevocationPaging(Component):
     """Sends and receives the list of revocations in pages."""
 
-    version = RECOVERY
     frames = (WantRevocationPage, RevocationPage)
     unbilled_frames = (RevocationPage,)
 
@@ -76,11 +74,12 @@ class RevocationPaging(Component):
         return 1 + ID_COUNT_MAX // IDS_PER_CHECK, int(isinstance(message, WantRevocationPage))
 
     def page_after(self, after: bytes, peer: PeerId) -> Effects:
-        """Sends one page."""
+        """Answers with one page, also on a link whose greeting is not complete yet."""
         ids = self.core.trust.revocation_ids()
         first = bisect_right(ids, after)
         end = first + ID_COUNT_MAX
-        return self.send(peer, RevocationPage(after, ids[first:end], end < len(ids)))
+        page = RevocationPage(after, ids[first:end], end < len(ids))
+        return [SendFrame(peer, page.to_body())]
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         if isinstance(message, WantRevocationPage):

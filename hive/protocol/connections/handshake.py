@@ -78,6 +78,11 @@ class KnownPeer:
     astray_wait_us: int = 0
 
     @property
+    def is_greeted(self) -> bool:
+        """Whether a greeting has ever succeeded. Anybody can present the contact's record."""
+        return self.version > 0
+
+    @property
     def has_ignored_greeting(self) -> bool:
         """Whether it had to be greeted a second time since it was last reached."""
         return not self.is_reached and self.redial_count > 1
@@ -584,7 +589,7 @@ def home_of(contacts: SharedMap[PeerId, KnownPeer], peer: PeerId) -> Home | None
     None before a handshake succeeds, because anybody can present its record from another subnet.
     """
     known = contacts.get(peer)
-    if known is None or not known.version:
+    if known is None or not known.is_greeted:
         return None
     return Home(known.chain.org, subnet_of(known.endpoint.host))
 

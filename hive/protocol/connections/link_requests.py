@@ -22,7 +22,6 @@ from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Flag, Integer, Octets
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record, record
-from hive.wire.version import RELAYED_REQUESTS
 
 REQUEST_BYTES_MAX: Final = SEAL_BYTES_MAX + 1_024
 ANSWER_BYTES_MAX: Final = 2 * SEAL_BYTES_MAX
@@ -87,7 +86,6 @@ class _Open:
 class LinkRequests(Component):
     """Matches answers to requests. `serve` gets the peers' requests, for `AnswerOverLink`."""
 
-    version = RELAYED_REQUESTS
     frames = (LinkRequest, LinkAnswer)
     commands = (AskOverLink, AnswerOverLink)
 

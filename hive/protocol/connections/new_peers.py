@@ -18,7 +18,6 @@ from hive.wire.clock import Now
 from hive.wire.codec import Flag
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record, record
-from hive.wire.version import CATCH_UP_NOTICES
 
 if TYPE_CHECKING:
     from hive.protocol.reconciliation.reconciler import Reconciler
@@ -35,7 +34,6 @@ class CatchUpNotice(Record):
 class NewPeers(Component):
     """The connected peers that are in their first catch-up."""
 
-    version = CATCH_UP_NOTICES
     has_upkeep = True
     frames = (CatchUpNotice,)
 

@@ -14,7 +14,6 @@ from hive.protocol.core import Core, Effects
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record, record
-from hive.wire.version import RECOVERY
 
 
 @record("strict-interest", 1, bytes_max=64)
@@ -26,7 +25,6 @@ class StrictInterest(Record):
 class StrictPeers(Component):
     """The connected peers whose interest is strict."""
 
-    version = RECOVERY
     frames = (StrictInterest,)
 
     def __init__(self, core: Core, *, is_own_strict: bool) -> None:

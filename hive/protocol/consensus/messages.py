@@ -1,4 +1,4 @@
-"""Frames of the governance log (wire protocol 5)."""
+"""Frames of the governance log."""
 
 from __future__ import annotations
 

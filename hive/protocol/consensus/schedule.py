@@ -9,10 +9,6 @@ A log that stays unanchored for a round is *late*. The owners of its namespace t
 after another: the voters first, then in the order of the roster. Their back-off counts only the
 intervals in which the voters answered a read promptly. Otherwise every back-off would run out
 during an outage of the voters, and all owners would stand in when it ends.
-
-Nodes before protocol 10 expect an anchor in every interval. As leaders they would close a time too
-early, so there are no rounds while one votes. As owners they all stand in, so a writer among mostly
-such nodes does not wait for its turn.
 """
 
 from __future__ import annotations
@@ -28,8 +24,6 @@ from hive.protocol.roster.members import Member
 from hive.protocol.roster.nodes import NodeRoster
 from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import MILLISECOND_US, Now
-from hive.wire.ids import PeerId
-from hive.wire.version import ANCHOR_ROUNDS
 
 NODES_PER_INTERVAL: Final = 4
 NODES_PER_TURN: Final = 20
@@ -84,24 +78,17 @@ class AnchorSchedule:
         active = (each.member for each in self._roster.agreed() if each.state(now_ms) == "active")
         self._active = sorted(active, key=lambda each: each.node not in voters)
         round_us = interval_us = self._config.anchor_us
-        if self.is_large and not any(
-            map(self._is_older, self._ledger.voters.configuration.members)
-        ):
+        if self.is_large:
             round_us *= len(self._active) // NODES_PER_INTERVAL
         # When the roster shrinks, the writers may already have waited for most of a longer round.
         if round_us >= self.round_us or now_us >= self._may_shorten_at_us:
             self.round_us, self._may_shorten_at_us = round_us, now_us + round_us
-        neighbours = self._core.connected
-        if round_us == interval_us or 2 * sum(map(self._is_older, neighbours)) > len(neighbours):
+        if round_us == interval_us:
             self.is_turn, self.turn_at_us = True, now_us + interval_us
         elif now_us >= self.turn_at_us:
             self.is_turn, self.turn_at_us = True, self._next_turn_us(round_us, now)
         else:
             self.turn_at_us = min(self.turn_at_us, self._next_turn_us(round_us, now))
-
-    def _is_older(self, peer: PeerId) -> bool:
-        contact = self._core.contacts.get(peer)
-        return contact is not None and 0 < contact.version < ANCHOR_ROUNDS
 
     def _next_turn_us(self, round_us: int, now: Now) -> int:
         earlier_count = self._rank_among(self._active) // NODES_PER_TURN * NODES_PER_TURN

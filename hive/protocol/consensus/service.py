@@ -29,10 +29,8 @@ from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record
-from hive.wire.version import EXTENSIONS, NEW_FORMATS
 
 SIGNING_COUNT_MAX: Final = 1_024
-NEW_FRAMES: Final = (WantChunk, Chunk, WantBranches, BranchHeads)
 HEADS_PER_SIGNATURE: Final = 8
 """About how many heads can be hashed for the cost of one signature check."""
 
@@ -89,8 +87,7 @@ class Decided(Answer):
 class Governance(Component):
     """Translates between the peer's events and effects and those of the log."""
 
-    version = EXTENSIONS
-    frames = (*m.FRAMES, *NEW_FRAMES, SignedCharter)
+    frames = (*m.FRAMES, WantChunk, Chunk, WantBranches, BranchHeads, SignedCharter)
     commands = (Propose, ReadIndex, SubmitCharter, RestoreLog, TransferLeadership, RequestClose)
 
     def __init__(
@@ -123,8 +120,6 @@ class Governance(Component):
         self._effects += self._admit_records(envelopes, None, now)
 
     def send(self, peer: PeerId, message: Record) -> Effects:
-        if isinstance(message, NEW_FRAMES) and not self.core.contacts.speaks(peer, NEW_FORMATS):
-            return []
         return [] if self._is_excluded(peer) else super().send(peer, message)
 
     def _is_excluded(self, peer: PeerId) -> bool:

@@ -57,7 +57,6 @@ from hive.protocol.messages import ID_COUNT_MAX, WantRecords
 from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
 from hive.wire.ids import Digest, PeerId, peer_id
-from hive.wire.version import OWN_AUTHORITY
 
 POOL_COUNT_MAX: Final = 2_048
 POOL_BYTES_MAX: Final = 32 * 1024 * 1024
@@ -229,7 +228,7 @@ class VoterRole:
         is_old = command.base + COMMAND_LIFE_ENTRIES <= ledger.index
         if is_old or command.generation != ledger.generation:
             return "the proposal is stale: its node is behind the log"
-        # Not refused, because an older node would then discard the heads behind its anchor.
+        # Not refused, so that the proposer gets the outcome of the copy that was applied.
         if check.is_leader and ledger.outcome_of_copy(command):
             return RETRY
         node = check.chain(command.record)
@@ -367,8 +366,7 @@ class VoterRole:
         core, listed = self._host.core, self._host.members.nodes
         if self.has_client or not self.raft.is_alone or core.clock.jump_us(self._now) <= 0:
             return False
-        can_confirm = all(core.contacts.speaks(peer, OWN_AUTHORITY) for peer in core.connected)
-        return can_confirm and len(listed) > 1 and core.own.inception in listed
+        return len(listed) > 1 and core.own.inception in listed
 
     def _has_caught_up(self, learner: PeerId) -> bool:
         silent_us = self._now.monotonic_us - self.raft.heard_us.get(learner, 0)

@@ -82,7 +82,7 @@ class OrderRequest(Record):
 def handover_request(prefix: str, term: int) -> OrderRequest:
     """Says that a holder has no link to this term's orderer.
 
-    It is a read of no key, so that a node before release 0.6 accepts it and changes nothing.
+    It is a read of no key, so it changes nothing.
     """
     return OrderRequest(prefix, term, 1, int(Verb.READ), ())
 

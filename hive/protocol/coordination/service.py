@@ -41,7 +41,6 @@ from hive.protocol.state.stalls import Work
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record
-from hive.wire.version import COORDINATION
 
 TIMEOUT_US: Final = 15 * SECOND_US
 DELAYS: Final = Delays(SECOND_US // 4, SECOND_US)
@@ -91,7 +90,6 @@ class _Pending:
 
 
 class Coordination(Component):
-    version = COORDINATION
     frames = (OrderRequest, OrderReply, Replicate, Replicated)
     commands = (Order,)
 

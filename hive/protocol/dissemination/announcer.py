@@ -76,7 +76,7 @@ class Announcer:
         meter = self._flow.meter
         gather_us = max(gather_us, BATCHES_PER_DIGEST * meter.spacing_us // meter.stretch)
         paced_us = (self._paced_until.get(payloads[0].namespace) or 0) - self._burst_us
-        is_pulled = payloads[0].origin.is_aside and self._flow.is_paced(link.peer)
+        is_pulled = payloads[0].origin.is_aside
         if is_pulled and self._trees.is_eager(payloads[0].namespace, link):
             paced_us = now_us + ROUND_SPACING_US  # this digest replaces a push
         due_us = MonotonicUs(max(now_us + gather_us, paced_us))

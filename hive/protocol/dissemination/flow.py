@@ -50,8 +50,6 @@ QUEUE_COUNT_MAX: Final = 16_384
 class FlowPorts:
     """What flow control needs to know from the rest of the peer."""
 
-    is_paced: Callable[[PeerId], bool] = lambda peer: False
-    """Whether the peer's release has flow control."""
     has_queued_pushes: Callable[[PeerId], bool] = lambda peer: False
     """Whether pushes of the peer wait in this node's inbox."""
     is_refusing: Callable[[], bool] = lambda: False

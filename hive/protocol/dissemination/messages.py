@@ -165,7 +165,6 @@ class ShuffleReply(Record):
 
 FlowMessage = Credit | Sent | CancelPushes | WantPushes
 FLOW_MESSAGES: Final = (Credit, Sent, CancelPushes, WantPushes)
-"""They are sent only to peers that speak `PACED_LINKS`."""
 TREE_LABELS: Final = (IHave.LABEL, Graft.LABEL, Prune.LABEL, *FLOW_LABELS)
 ViewMessage = Join | ForwardJoin | Neighbour | NeighbourReply | Disconnect | Shuffle | ShuffleReply
 VIEW_MESSAGES: Final[dict[str, type[ViewMessage]]] = {

@@ -12,8 +12,6 @@ records go in one frame before it.
 
 Queues hold ids, not envelopes. Each payload is read from the cache and checked when it is sent, so
 a body that was erased meanwhile stays erased. What has left the cache is left to reconciliation.
-
-A peer of an older release sends no credit. It has no window, and only the sender's spacing.
 """
 
 from __future__ import annotations
@@ -80,10 +78,7 @@ class Pacer:
         """Whether a new payload may be sent at once."""
         outflow = link.outflow
         is_waiting = outflow.queues or now_us < outflow.next_batch_us
-        return not is_waiting and not self._is_blocked(link, now_us)
-
-    def _is_blocked(self, link: Link, now_us: int) -> bool:
-        return link.outflow.is_window_full(now_us) and self._ports.is_paced(link.peer)
+        return not is_waiting and not outflow.is_window_full(now_us)
 
     def send_now(
         self,
@@ -92,15 +87,13 @@ class Pacer:
         payloads: list[Payload],
         now_us: MonotonicUs,
     ) -> None:
-        """Sends the messages that fit the link's window and budget. The remaining payloads are
-        queued, or announced to a peer without flow control."""
+        """Sends the messages that fit the link's window and budget. The rest are queued."""
         sent = 0
         for count, _, body in bodies:
             batch = payloads[sent : sent + count]
-            if self._is_blocked(link, now_us) or not self._push(link, batch, now_us, body):
+            if link.outflow.is_window_full(now_us) or not self._push(link, batch, now_us, body):
                 self._sender.counts.deferred += len(payloads) - sent
-                defer = self.queue if self._ports.is_paced(link.peer) else self._announcer.announce
-                defer(link, payloads[sent:], now_us)
+                self.queue(link, payloads[sent:], now_us)
                 return
             sent += count
 
@@ -145,7 +138,7 @@ class Pacer:
         outflow.sent_bytes += size
         spacing_us = max(outflow.spacing_us(now_us), meter.spacing_us // SENDER_DIVISOR)
         outflow.frames.take(now_us)
-        if not outflow.frames.has(1) and self._ports.is_paced(link.peer):
+        if not outflow.frames.has(1):
             spacing_us = max(spacing_us, BURST_SPACING_US)
         if spacing_us := spacing_us // meter.stretch:
             outflow.next_batch_us = now_us + spacing_us - (now_us + self._phase_us) % spacing_us
@@ -158,7 +151,7 @@ class Pacer:
         for payload in payloads:
             if not outflow.put(payload.org, payload.id, payload.size):
                 self._announcer.announce(link, [payload], now_us)
-        is_full = outflow.queued_bytes >= BATCH_BYTES and not self._is_blocked(link, now_us)
+        is_full = outflow.queued_bytes >= BATCH_BYTES and not outflow.is_window_full(now_us)
         self._wake(link, now_us if is_full else max(now_us, outflow.next_batch_us))
 
     def _wake(self, link: Link, at_us: int) -> None:
@@ -178,7 +171,7 @@ class Pacer:
         turns = list(outflow.queues)
         while turns:
             turns = [org for org in turns if self._take_turn(link, org, now_us)]
-        if outflow.queues and self._is_blocked(link, now_us):
+        if outflow.queues and outflow.is_window_full(now_us):
             if now_us >= outflow.next_report_us or not outflow.reported_count:
                 self._report(link, now_us)
             outflow.next_batch_us = max(outflow.next_batch_us, now_us + SPACING_US_MIN)
@@ -195,7 +188,7 @@ class Pacer:
         if org not in outflow.queues:
             return False
         reserve_used = outflow.reserve_used.get(org, 0)
-        if self._is_blocked(link, now_us):
+        if outflow.is_window_full(now_us):
             reserve_used += sum(outflow.queues[org].values())
             if reserve_used > RESERVE_BYTES:
                 return False
@@ -240,10 +233,8 @@ class Pacer:
         return batch
 
     def _report(self, link: Link, now_us: int) -> None:
-        if not self._ports.is_paced(link.peer):
-            return
         outflow = link.outflow
-        is_blocked = self._is_blocked(link, now_us)
+        is_blocked = outflow.is_window_full(now_us)
         outflow.reported_count = sum(map(len, outflow.queues.values())) if is_blocked else 0
         outflow.next_report_us = now_us + REPORT_US // self._ports.meter.stretch
         report = Sent(outflow.cancel_number, outflow.sent_bytes, outflow.reported_count)

@@ -149,7 +149,7 @@ class RelayProbes:
         self._round = {
             peer: None
             for peer, link in self._links.items()
-            if link.legacy is None and (is_full or peer in self._relays or not self.is_usable(link))
+            if is_full or peer in self._relays or not self.is_usable(link)
         }
         self._due_us = now_us + ROUND_US if self._round else None
         for peer in self._round:

@@ -13,8 +13,7 @@ still reach them. One such *round* runs at a time, so a backlog makes rounds lar
 rounds go on although no node nearby is busy, the tree lacks an edge, and one is grafted after all.
 
 A neighbour can prolong a round beyond `SILENCE_US` only by delivering payloads that were missing.
-So a relay that is slow, or that pretends to be, is bypassed. An older release cannot cancel, and is
-waited for while it delivers.
+So a relay that is slow, or that pretends to be, is bypassed.
 """
 
 from __future__ import annotations
@@ -149,8 +148,7 @@ class Pulls:
         for page in _pages(ids):
             self._number += 1
             self._awaited[link.peer] = self._number
-            if self._ports.is_paced(link.peer):
-                self._sender.send(link, CancelPushes(self._number, page))
+            self._sender.send(link, CancelPushes(self._number, page))
 
     def _is_delivering(self, link: Link, now_us: int) -> bool:
         return now_us < link.inflow.late_until_us or self._ports.has_queued_pushes(link.peer)
@@ -184,7 +182,7 @@ class Pulls:
         if now_us >= self._began_us + self._patience_us:
             inflow.is_silent = not has_answered
             return False
-        return self._ports.is_paced(link.peer) and not inflow.is_silent
+        return not inflow.is_silent
 
     def _pull(self, now_us: MonotonicUs) -> None:
         """Asks as few announcers as possible, so that each log arrives in order."""
@@ -192,11 +190,10 @@ class Pulls:
         lacks = {id: lack for id, lack in self._overdue.items() if id in self._missing}
         offers = Counter(peer for lack in lacks.values() for peer in lack.announcers)
 
-        def preference(peer: PeerId) -> tuple[bool, int, bool, bool, int]:
+        def preference(peer: PeerId) -> tuple[bool, int, bool, int]:
             link = links[peer]
             is_slow = link.inflow.is_silent or link.inflow.backlog_count(now_us) > 0
-            is_paced = self._ports.is_paced(peer)
-            return not is_slow, -link.failed_pulls, is_paced, not link.is_far, offers[peer]
+            return not is_slow, -link.failed_pulls, not link.is_far, offers[peer]
 
         for peer in dict.fromkeys(lack.last_asked for lack in lacks.values()):
             if peer is not None and peer in links:
@@ -215,7 +212,8 @@ class Pulls:
             lack.is_pulled = True
             wanted.setdefault(announcer, []).append(id)
         for announcer, ids in wanted.items():
-            self._request(links[announcer], ids, now_us)
+            for page in _pages(ids):
+                self._sender.send(links[announcer], WantPushes(page))
             self._repair_if_due(links[announcer], self._overdue[ids[0]], now_us)
 
     def _repair_if_due(self, link: Link, lack: MissingId, now_us: MonotonicUs) -> None:
@@ -228,17 +226,6 @@ class Pulls:
         if is_on_tree and now_us > self._pulling_since_us + repair_us:
             self._pulling_since_us = now_us
             self._graft(link, lack.namespace, (), now_us)
-
-    def _request(self, link: Link, ids: Sequence[bytes], now_us: MonotonicUs) -> None:
-        if self._ports.is_paced(link.peer):
-            for page in _pages(ids):
-                self._sender.send(link, WantPushes(page))
-            return
-        by_namespace: dict[str, list[bytes]] = {}
-        for id in ids:
-            by_namespace.setdefault(self._overdue[id].namespace, []).append(id)
-        for namespace, grafted in by_namespace.items():
-            self._graft(link, namespace, grafted, now_us)
 
 
 def _pages(ids: Sequence[bytes]) -> Iterator[bytes]:

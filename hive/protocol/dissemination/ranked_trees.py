@@ -13,9 +13,6 @@ An edge is eager in both directions while either end *holds* it: from its `Graft
 - A graft for a missing delta adds a *repair edge*. It is pruned by a later duplicate, or expires.
 - At most `children_max` peers hold an edge to one node. A `Prune` sends a further one elsewhere.
 - A neighbour that `probes` finds silent or slow is neither a parent nor the entry to its region.
-
-A *legacy* peer runs a release without ranks. It is never a parent, and its link follows the rules
-of Plumtree, separately for each namespace.
 """
 
 from __future__ import annotations
@@ -103,23 +100,13 @@ class RankedTrees:
 
     def is_eager(self, namespace: str, link: Link) -> bool:
         """Whether payloads of the namespace are pushed on this link."""
-        if link.legacy is not None:
-            return link.legacy.is_eager(namespace)
         tree = self.of(namespace)
         return link.peer in tree.held or link.peer in tree.children
 
     def eager_peers(self, namespace: str) -> list[PeerId]:
         """The peers of all links for which `is_eager` holds."""
         tree = self.of(namespace)
-        return [
-            peer
-            for peer, link in self._links.items()
-            if (
-                link.legacy.is_eager(namespace)
-                if link.legacy is not None
-                else peer in tree.held or peer in tree.children
-            )
-        ]
+        return [peer for peer in self._links if peer in tree.held or peer in tree.children]
 
     # Parents and roots.
 
@@ -169,8 +156,7 @@ class RankedTrees:
 
     def _can_relay(self, link: Link, namespace: str) -> bool:
         return (
-            link.legacy is None
-            and link.wants(namespace)
+            link.wants(namespace)
             and self._probes.is_usable(link)
             and self._views.carries(link.peer, namespace)
             and self._may(link.peer, namespace, ())
@@ -212,9 +198,6 @@ class RankedTrees:
         """Records that this node needs the edge. The caller sends the graft."""
         if self._views.is_in_mesh(link.peer):
             return
-        if link.legacy is not None:
-            link.legacy.set(namespace, is_eager=True)
-            return
         held = self.of(namespace).held
         if link.peer not in held:
             link.grafting_until_us = now_us + self._config.next_us(link.is_far)
@@ -253,9 +236,6 @@ class RankedTrees:
 
     def on_graft(self, namespace: str, link: Link) -> None:
         """Adds a child, and prunes one if there are then too many."""
-        if link.legacy is not None:
-            link.legacy.set(namespace, is_eager=True)
-            return
         children = self.of(namespace).children
         children[link.peer] = namespace
         if len(children) > self._config.children_max:
@@ -278,9 +258,7 @@ class RankedTrees:
     def on_prune(self, namespace: str, link: Link, now_us: MonotonicUs) -> None:
         """A prune from a child releases its edge. One from another peer refuses this node."""
         tree = self.of(namespace)
-        if link.legacy is not None:
-            link.legacy.set(namespace, is_eager=False)
-        elif link.peer in tree.children:
+        if link.peer in tree.children:
             del tree.children[link.peer]
         elif (hold := tree.held.pop(link.peer, None)) is not None:
             is_repeated = now_us < link.refused_us + self._config.reply_interval_us

@@ -37,7 +37,6 @@ from hive.trust.verification.chain import Chain
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record
-from hive.wire.version import EXTENSIONS
 
 SPARE_COUNT: Final = 2
 RETRY_US: Final = SECOND_US // 2
@@ -68,7 +67,6 @@ class _Wait:
 class ReceiptCollector(Component):
     """Answers `AwaitDurable`."""
 
-    version = EXTENSIONS
     frames = (SignedReceipt,)
     commands = (AwaitDurable,)
 
@@ -249,7 +247,7 @@ class ReceiptCollector(Component):
         if (chain := receipt.signer(core.trust)) is None:
             return None
         peer = peer_id(chain.identity, chain.org)
-        if peer == core.own.peer or core.contacts.speaks(peer, EXTENSIONS):
+        if peer == core.own.peer or core.contacts.speaks(peer, self.version):
             is_holder = core.access.may_hold(peer, name) and (
                 chain.region == core.contacts.region_of(peer)
             )

@@ -42,7 +42,6 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_wal
 from hive.wire.codec import Array
 from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.schema import Record, record
-from hive.wire.version import EXTENSIONS
 
 LOG_COUNT_MAX: Final = 131_072
 SAMPLED_COUNT_MAX: Final = 4_096
@@ -81,7 +80,6 @@ class Backlog(NamedTuple):
 class LagMonitor(Component):
     """Answers `CheckWrite` and `MeasureLag`. It sends probes only after one of these commands."""
 
-    version = EXTENSIONS
     frames = (WantLogHeads, LogHeads)
     commands = (CheckWrite, MeasureLag)
 

@@ -14,7 +14,6 @@ from hive.protocol.roster.nodes import NodeRoster
 from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Inception, PeerId, RecordId, peer_id
-from hive.wire.version import EXTENSIONS
 
 if TYPE_CHECKING:
     from hive.protocol.connections.handshake import KnownPeer
@@ -103,12 +102,11 @@ class Placement:
         return Copy(member.node, LMDB, member.region, self.zone_of(RecordId(member.record)))
 
     def signers(self, namespace: str, now: Now) -> dict[PeerId, Copy]:
-        """The holders, without those known to be unsubscribed or too old to sign receipts."""
+        """The holders, without those known to be unsubscribed."""
         return {
             peer: copy
             for peer, copy in self.holders(namespace, now).items()
             if not self.has_declined(peer, namespace, now)
-            if not ((contact := self._core.contacts.get(peer)) and 0 < contact.version < EXTENSIONS)
         }
 
     def possible_copies(self, namespace: str, now: Now) -> Iterator[Copy]:

@@ -24,7 +24,6 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.codec import Array, Fields, Text
 from hive.wire.ids import DeltaId, PeerId
 from hive.wire.schema import Record, record
-from hive.wire.version import EXTENSIONS
 
 BACKEND_COUNT_MAX: Final = 4
 WATCH_COUNT_MAX: Final = 1_024
@@ -69,7 +68,6 @@ class _Watch:
 class ReceiptSigner(Component):
     """Signs storage receipts for other nodes and for this node's own `ReceiptCollector`."""
 
-    version = EXTENSIONS
     sees_all_stores = True
     frames = (WantReceipt, NotSubscribed, Backends)
     commands = (BackendCommitted,)

@@ -45,7 +45,6 @@ from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, RecordId
 from hive.wire.schema import Many, Part, Record, part, record
-from hive.wire.version import EARLY_FORGETS, FORMER_HOLDERS
 
 RANGE_COUNT_MAX: Final = 256
 PAGE_COUNT_MAX: Final = 32
@@ -146,7 +145,6 @@ class _Link:
 class ForgetExchange(Component):
     """Announces, requests and serves forgets. `interest_of` is that of the `Disseminator`."""
 
-    version = EARLY_FORGETS
     sees_all_stores = True
     has_upkeep = True
     frames = (ForgetsHeld, ForgetsOwed, WantForgets, Forgets)
@@ -177,11 +175,6 @@ class ForgetExchange(Component):
     def deadline(self) -> MonotonicUs | None:
         build_at_us = self._build_at_us if self._links and not self._index.is_built else None
         return earliest(build_at_us, self._announce_at_us, self._request_at_us)
-
-    @property
-    def has_older_neighbour(self) -> bool:
-        """Whether some neighbour sends its forgets only in the order of their logs."""
-        return len(self.core.connected) > len(self._links)
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
         self._links.setdefault(peer, _Link())
@@ -313,8 +306,6 @@ class ForgetExchange(Component):
         """Whether a peer may get a forget, as a holder or as a former holder of a target."""
         if self._may_hold(peer, forget):
             return True
-        if not self.core.contacts.speaks(peer, FORMER_HOLDERS):
-            return False
         holding = self.core.holding
         return any(holding.is_owed(peer, target) for target in targets())
 

@@ -40,7 +40,6 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, peer_id
 from hive.wire.schema import Record, record
-from hive.wire.version import EXTENSIONS
 
 DELAYS: Final = Delays(2 * SECOND_US, 16 * SECOND_US)
 IN_FLIGHT_MAX: Final = 1_024
@@ -141,7 +140,6 @@ def erasable(reader: StoreReader, id: DeltaId) -> Held | None:
 class ErasureReceipts(Component):
     """Requests erasure receipts from other holders, and signs this node's own."""
 
-    version = EXTENSIONS
     frames = (ErasureQuery, ErasureReport)
     commands = (AskHolder, EditsChecked)
 

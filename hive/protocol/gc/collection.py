@@ -26,7 +26,7 @@ from typing import Final, Protocol
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Answer, Command
-from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.erasure.expiry import Expiry
 from hive.protocol.events import Reply, RequestId, Store
@@ -93,7 +93,6 @@ class _WriteQueue(Protocol):
 class Collector(Component):
     """Runs the passes."""
 
-    version = ANY_VERSION
     has_upkeep = True
     commands = (CollectRecords,)
 

@@ -31,7 +31,7 @@ from hive.protocol.state.revivals import note_revival
 from hive.trust.capability import FORGET_ANY
 from hive.trust.verification.chain import Chain
 from hive.wire import merkle
-from hive.wire.clock import MILLISECOND_US, hlc_wall_ms
+from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import DeltaId, Inception, RecordId
 
 Proven: TypeAlias = BoundedMap[Check, None]
@@ -182,23 +182,15 @@ class Committer:
         is_revived = held is not None and held.receipt != run.opening.receipt
         store.admit(run, state)
         if run.count > 1:
-            return [PutRun(run), *self._mark_if_lapsed(judgement)]
+            return [PutRun(run)]
         delta, leaf = run.opening, judgement.leaf
-        writes: list[Write] = [PutDelta(delta, state), *self._mark_if_lapsed(judgement)]
+        writes: list[Write] = [PutDelta(delta, state)]
         if state is State.LIVE and is_revived:
             writes += note_revival(delta, judgement.now)
         if state is State.LIVE and leaf is not None:
             region = judgement.writer.region if judgement.writer else ""
             writes += forgets_in(delta, leaf, region, judgement.admitted_at_ms, self.view.access)
         return writes
-
-    def _mark_if_lapsed(self, judgement: Judgement) -> list[Write]:
-        leaf, writer, lapsed = judgement.leaf, judgement.writer, self.view.access.lapsed
-        if leaf is None or writer is None or lapsed is None:
-            return []
-        at_ms = max(judgement.admitted_at_ms, hlc_wall_ms(judgement.run.last_stamp))
-        is_lapsed = at_ms > leaf.not_after_ms or judgement.admitted_at_ms > writer.not_after_ms
-        return lapsed.mark(judgement.header.namespace) if is_lapsed else []
 
     def hold(self, judgement: Judgement) -> Write:
         """The write that keeps the body of a delta which is void because of a policy watermark."""

@@ -292,7 +292,7 @@ def leaf_covers(judgement: Judgement, view: View) -> Verdict | None:
 def organisation_may_hold(judgement: Judgement, view: View) -> Verdict | None:
     """This organisation may hold the namespace (P15).
 
-    The sender is not penalised, because nodes of protocol 4 do not filter by organisation.
+    The sender is not penalised, because it may have other records of who holds it.
     """
     if view.access.is_holder(judgement.header.namespace):
         return None

@@ -11,7 +11,7 @@ from typing import Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import BackgroundCommand, Command, Declined, Done
-from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.erasure.held_for_others import logs_held_for_others, own_departure
 from hive.protocol.events import Reply, RequestId
@@ -35,7 +35,6 @@ class AwaitDepartureErasure(BackgroundCommand):
 class DepartureErasure(Component):
     """Notices the departure, and removes the other organisations' logs in steps."""
 
-    version = ANY_VERSION
     has_upkeep = True
     commands = (AwaitDepartureErasure,)
 

@@ -15,7 +15,7 @@ from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import State
 from hive.memory.proofs.fork import parse_fork_untrusted
 from hive.protocol.commands import Authored, Declined, ReadsRecorded
-from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.erasure.expiry import Expiry, ExpiryConfig
 from hive.protocol.events import Effect, IssuersChanged, Reply, RequestId, SendFrame, SignAs, Store
@@ -79,7 +79,6 @@ class _Flight:
 class WriteQueue(Component):
     """A peer's writes that are not durable yet."""
 
-    version = ANY_VERSION
     has_upkeep = True
 
     def __init__(

@@ -35,7 +35,6 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, peer_id
 from hive.wire.schema import Record, record
-from hive.wire.version import EXTENSIONS
 
 PAGE_COUNT: Final = 128
 OFFER_COUNT_MAX: Final = 16
@@ -99,7 +98,6 @@ def peer_of(member: Member) -> PeerId:
 class Handover(Component):
     """Offers the namespaces that this node must erase, and answers other nodes' offers."""
 
-    version = EXTENSIONS
     has_upkeep = True
     frames = (Offer, Missing)
 

@@ -49,7 +49,6 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Inception, PeerId, peer_id
 from hive.wire.schema import Many, Part, Record, part, record, version_of_untrusted
-from hive.wire.version import EXTENSIONS
 
 CONTENT_BYTES_MAX: Final = 256 * 1024
 HELD_COUNT_MAX: Final = 64
@@ -184,7 +183,6 @@ class HeldWrites(Component):
     With `wake_reviewer`, an approved write also waits for the host's `ReleaseWrite`.
     """
 
-    version = EXTENSIONS
     frames = (WantContent, PendingContent)
     commands = (HeldWrite, HeldWriteV2, DropWrite, ReleaseWrite, WantContent, ChangeOutbox)
 

@@ -23,7 +23,7 @@ from __future__ import annotations
 from itertools import islice
 from typing import Final
 
-from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.gc.collection import Collector
 from hive.protocol.machine import Token
@@ -58,8 +58,6 @@ def tombstone(prefix: str, state: bytes) -> PutMeta:
 
 class Retirement(Component):
     """Purges one retired prefix at a time, with one write in flight."""
-
-    version = ANY_VERSION
 
     def __init__(self, core: Core, write_queue: WriteQueue, collector: Collector) -> None:
         super().__init__(core)

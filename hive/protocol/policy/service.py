@@ -24,7 +24,6 @@ from hive.protocol.ports import Write
 from hive.trust.identity.departures import departures
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId
-from hive.wire.version import EXTENSIONS
 
 IDLE_US: Final = SECOND_US
 BUSY_US: Final = SECOND_US // 5
@@ -34,8 +33,6 @@ LINK_COUNT_MAX: Final = 32
 
 class PolicyService(Component):
     """Drives leases, activation and held writes, on governance changes and a timer."""
-
-    version = EXTENSIONS
 
     def __init__(
         self,

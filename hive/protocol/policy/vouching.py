@@ -5,8 +5,7 @@ even one whose own record has expired. An issuer node confirms only once the ros
 record that it signed. Each record that it signs later names the policy's epoch, and the node with
 that record writes nothing until it knows that epoch.
 
-The epoch is a tag in `storage_backends`. There it is signed and stored with the record, and release
-0.1, which refuses new fields, ignores it.
+The epoch is a tag in `storage_backends`. There it is signed and stored with the record.
 
 After 90 days without the voters, an issuer can no longer vouch for shared namespaces, because their
 policies stop waiting for it. It then adds a second tag, which counts only for private ones (P19).
@@ -32,7 +31,6 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from hive.errors import NotPermitted
 from hive.policy.epochs import UNKNOWN_EPOCH
 from hive.protocol.core import Core
 from hive.protocol.policy.proposals import binding, live_orgs
@@ -45,13 +43,12 @@ from hive.trust.offline_recall import RECALL_DAYS, with_recall_days
 from hive.trust.records import NodeRecord
 from hive.wire.clock import Now
 from hive.wire.ids import RecordId
-from hive.wire.version import NEW_FORMATS
 
 ENFORCES_POLICIES: Final = "policies"
-"""The tag by which an enrolment request shows that its sender is newer than release 0.1."""
-READS_NEW_FORMATS: Final = f"protocol:{NEW_FORMATS}"
-"""The same for a sender that reads the current formats."""
+READS_NEW_FORMATS: Final = "protocol:7"
+"""An issuer of protocol 15 may refuse an enrolment request that lacks these two tags."""
 UPGRADE_REQUIRED: Final = "a policy applies to this organisation, and hive 0.1 cannot enforce it"
+"""With this refusal, such an issuer asks for a renewal to be repeated as `RenewalWithChain`."""
 _EPOCH_TAG: Final = re.compile(r"epoch:([0-9]+)@([0-9]+)")
 _ANY_EPOCH_TAG: Final = re.compile(f"(?:own-)?{_EPOCH_TAG.pattern}")
 
@@ -158,17 +155,3 @@ class Vouching:
         org = live_orgs(core.trust, at_ms).get(core.own.org)
         is_bound = any(org and binding(org, name).is_owner for name in core.policies.prefixes)
         return is_bound or core.policies.is_syncing()
-
-    def check_joiner(self, tags: Sequence[str], at_ms: int) -> None:
-        """Raises `NotPermitted` if the sender of an enrolment request runs too old a release."""
-        if READS_NEW_FORMATS not in tags:
-            raise NotPermitted(
-                f"this federation needs protocol {NEW_FORMATS}: upgrade hive on the joining node"
-            )
-        if ENFORCES_POLICIES not in tags:
-            self.check_legacy_node(at_ms)
-
-    def check_legacy_node(self, at_ms: int) -> None:
-        """Raises `NotPermitted` if a node of release 0.1 could bypass a policy."""
-        if self.has_policy(at_ms):
-            raise NotPermitted(f"{UPGRADE_REQUIRED}: upgrade hive on the requesting node")

@@ -30,7 +30,7 @@ from hive.memory.deltas.log import Head, Held, State
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.policy.table import PolicyTable
 from hive.policy.watermarks import Watermark
-from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.component import Component
 from hive.protocol.core import Effects
 from hive.protocol.dispatch import Dispatcher
 from hive.protocol.ingress.verdicts import Arrival
@@ -61,8 +61,6 @@ PROOF_WAIT_US: Final = 10 * SECOND_US
 
 class WatermarkReview(Component):
     """Runs the reviews. It is idle without watermarks and resets."""
-
-    version = ANY_VERSION
 
     def __init__(self, dispatcher: Dispatcher, check: WatermarkCheck, pages: HeadPages) -> None:
         super().__init__(dispatcher.core)

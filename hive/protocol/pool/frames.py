@@ -18,7 +18,6 @@ from hive.wire.clock import Now
 from hive.wire.codec import Flag, Octets
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record, record
-from hive.wire.version import POOLS
 
 PART_BYTES: Final = 256 * 1024
 
@@ -52,7 +51,6 @@ class KeepPoolLinks(BackgroundCommand):
 class PoolLinks(Component):
     """Pins a pool's streams. On a node that is in no pool, it answers the frames of one."""
 
-    version = POOLS
     frames = (PoolFrame, NoPool)
     commands = (KeepPoolLinks,)
 

@@ -43,7 +43,6 @@ from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Inception, PeerId, RecordId
 from hive.wire.schema import Record
-from hive.wire.version import EXTENSIONS
 
 INQUIRY_COUNT_MAX: Final = 64
 ATTEMPT_COUNT_MAX: Final = 128
@@ -115,7 +114,6 @@ class Asker(Component):
     `leaves` are tables from an agent to its signing record, the preferred table first.
     """
 
-    version = EXTENSIONS
     has_upkeep = True
     frames = (Response,)
     commands = (Gather,)

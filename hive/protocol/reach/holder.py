@@ -51,7 +51,6 @@ from hive.trust.crypto.keys import verify
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record
-from hive.wire.version import EXTENSIONS
 
 SIGNATURE_LIFE_MS: Final = 300_000
 
@@ -88,7 +87,6 @@ class _Job:
 class Holder(Component):
     """Authorises and answers questions. `kinds` has the access rule of each kind of question."""
 
-    version = EXTENSIONS
     frames = (Question,)
     commands = (Evaluated,)
 

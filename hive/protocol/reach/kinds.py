@@ -97,7 +97,7 @@ class RecallQuestion(Record):
 @record("recall-where", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WhereQuestion(RecallQuestion):
-    """A recall that filters by metadata or key. Nodes before protocol 7 answer `unsupported`."""
+    """A recall that filters by metadata or key."""
 
     where: Annotated[tuple[_Packed, ...], Array(_CONDITION, CONDITION_COUNT_MAX)] = ()
     key_prefix: Annotated[str, Text(KEY_BYTES_MAX)] = ""
@@ -106,7 +106,7 @@ class WhereQuestion(RecallQuestion):
     def of(
         cls, text: str, count: int, filter: RecallFilter, *, is_exact: bool, is_keyword: bool
     ) -> RecallQuestion:
-        """Builds the oldest kind of question that can carry the filter, for older holders."""
+        """Builds the simplest kind of question that can carry the filter."""
         plain = RecallQuestion.of(text, count, filter, is_exact=is_exact, is_keyword=is_keyword)
         if not (filter.where or filter.key_prefix):
             return plain
@@ -171,7 +171,7 @@ def _step(clause: Clause) -> int:
 
 
 def _packed(each: Condition) -> _Packed:
-    """Without a range, `low` carries the path of a list's elements. Older holders ignore it."""
+    """Without a range, `low` carries the path of a list's elements."""
     low = each.low if each.high else each.elements_path
     return each.path, each.values, low, each.high, each.or_missing, each.is_negated
 

@@ -364,7 +364,7 @@ class Fetcher:
             fetch = self._fetches[peer] = _Fetch(Pace(self._config))
             self._unfinished.pop(peer)
             if peer in self._interrupted:
-                # Releases up to protocol 8 close a stream on which 1 MiB takes more than 30 s.
+                # A reply that was too large for the line may have ended the last link.
                 self._interrupted.pop(peer)
                 fetch.pace.size = 1
         return fetch

@@ -105,7 +105,7 @@ class NameRange(Part):
 @record("rc-skip-roots", 1, bytes_max=64 * 1_024)
 @dataclass(frozen=True, slots=True)
 class SkipRoots(Record):
-    """Like `WantRoots`, but the page starts after the leading ranges that match. Protocol 7."""
+    """Like `WantRoots`, but the page starts after the leading ranges that match."""
 
     session: _Session
     after: _Name

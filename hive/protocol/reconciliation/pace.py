@@ -44,7 +44,7 @@ class Pace:
     def heard(self, now_us: MonotonicUs) -> None:
         """Records a frame of the reply. The first one measures the latency.
 
-        The estimate rises slowly, because an older release builds its whole reply first.
+        The estimate rises slowly, so that one slow reply does not count as latency.
         """
         waited_us, self._heard_at = now_us - self._heard_at, now_us
         self.silence_us = max(self.silence_us, waited_us)

@@ -42,7 +42,7 @@ _NAMESPACE_COST: Final = 16
 Admissible = Callable[[PeerId, str], bool]
 ViewKey = Callable[[PeerId], Hashable]
 """Returns everything that `Admissible` depends on for a peer, apart from the namespace's own
-deltas. With None, nothing is cached and no ranges are sent; a peer before protocol 7 needs that."""
+deltas."""
 
 
 class Replica:
@@ -100,6 +100,7 @@ class Replica:
         return self._refresh(peer, self._view_key(peer))
 
     def _refresh(self, peer: PeerId, key: Hashable) -> Work[Digest]:
+        """With the key None, nothing is cached."""
         cached = self._views.get(key) or self._small_views.get(key)
         view = cached or View()
         work = self._update(peer, view) if cached else self._scan(peer, view)

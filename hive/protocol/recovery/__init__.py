@@ -15,14 +15,13 @@ Each step is derived from the store, so a crash or a second revert repeats it wi
 `head_collection` solves a related problem: a node that is about to revoke an identity may lack the
 ends of that identity's logs.
 
-Formats, from protocol 7: a `signed-withdrawal` (`hive/memory/proofs/withdrawal.py`) holds a fork
+Formats: a `signed-withdrawal` (`hive/memory/proofs/withdrawal.py`) holds a fork
 proof and a stamp, signed by the log's writer node. It excludes the deltas from the forked position
 on that are stamped between the proof's younger delta and that stamp. Stores keep it in `meta` under
 `withdrawal/N`. `withdrawal-ids` and `want-withdrawals` spread it; `want-branches` and `branches`
 return cut-off deltas to their writer.
 
-From protocol 8, `branches` also carries the sealed deltas of the asker's organisation, and an empty
+`branches` also carries the sealed deltas of the asker's organisation, and an empty
 page that is sent unasked offers them. The metadata `dropped/LOG` is the last position not to fetch
 again. `want-time` and `time-reading` confirm a clock jump, and `confirmed-time` stores the result.
-Earlier nodes do neither.
 """

@@ -40,7 +40,6 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Flag, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, Digest, PeerId, RecordId
 from hive.wire.schema import Record, record
-from hive.wire.version import OWN_AUTHORITY, RECOVERY
 
 PAGE_COUNT: Final = 128
 PAGE_BYTES: Final = 256 * 1_024
@@ -96,7 +95,6 @@ class BranchFetcher(Component):
 
     frames = (WantBranches, Branches)
     commands = (KeepSealed,)
-    version = RECOVERY
     has_upkeep = True
 
     def __init__(
@@ -314,7 +312,7 @@ class BranchFetcher(Component):
         effects: Effects = []
         may_have_sealed = core.trust.revocation_index or core.policies.last_reset()
         for peer in core.connected if may_have_sealed else ():
-            if core.contacts.speaks(peer, OWN_AUTHORITY):
+            if core.contacts.speaks(peer, self.version):
                 size = core.quotas.cut_off_bytes.get(core.contacts.org_of(peer) or b"", 0)
                 effects += self.send(peer, _OFFER) if size > self._offered.get(peer, 0) else []
                 self._offered[peer] = size

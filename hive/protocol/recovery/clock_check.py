@@ -19,7 +19,6 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, Now, hlc_wall_us
 from hive.wire.codec import Integer
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record, record
-from hive.wire.version import OWN_AUTHORITY
 
 CLOCK_META: Final = "confirmed-time"
 SAVE_INTERVAL_US: Final = 300 * SECOND_US
@@ -51,7 +50,6 @@ class ConfirmClock(Command):
 class ClockCheck(Component):
     """Maintains `core.clock`."""
 
-    version = OWN_AUTHORITY
     has_upkeep = True
     frames = (WantTime, TimeReading)
     commands = (ConfirmClock,)

@@ -36,7 +36,6 @@ from hive.protocol.recovery.withdrawals import Withdrawals
 from hive.trust.records import chain_digest
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_at, hlc_wall_ms
 from hive.wire.ids import Digest, Inception, PeerId
-from hive.wire.version import EXTENSIONS
 
 STEP_US: Final = 20 * MILLISECOND_US
 REVIEW_US: Final = SECOND_US // 4
@@ -54,7 +53,6 @@ PIN_COUNT: Final = 8
 class Healing(Component):
     """Repairs this node's forked logs. `holders` ranks the nodes that hold a namespace."""
 
-    version = EXTENSIONS
     has_upkeep = True
 
     def __init__(

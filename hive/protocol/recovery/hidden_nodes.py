@@ -27,7 +27,6 @@ from hive.protocol.recovery.known_nodes import WantKnownNodes
 from hive.protocol.roster.members import Member
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId, RecordId
-from hive.wire.version import NEW_FORMATS
 
 NODE_COUNT_MAX: Final = 128
 """In a larger federation no node keeps all records, so only the roster can list the holders."""
@@ -43,7 +42,6 @@ _DELAYS: Final = Delays(REVIEW_US, 60 * SECOND_US)
 class HiddenNodes(Component):
     """Sends the requests. `KnownNodesExchange` owns the frames, and passes answers to `listed`."""
 
-    version = NEW_FORMATS
     has_upkeep = True
 
     def __init__(

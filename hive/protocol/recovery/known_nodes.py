@@ -18,7 +18,6 @@ from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import PeerId
 from hive.wire.schema import Many, Record, record
-from hive.wire.version import OWN
 
 NODE_COUNT_MAX: Final = 8_192
 """Nodes in one answer."""
@@ -44,7 +43,6 @@ class KnownNodesExchange(Component):
     """Answers `WantKnownNodes`. `listed` gets every list that arrives, with its sender."""
 
     frames = (WantKnownNodes, KnownNodes)
-    version = OWN.floor
 
     def __init__(
         self,

@@ -43,7 +43,6 @@ from hive.protocol.ports import PutRecord
 from hive.protocol.reconcile_events import Changed
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import DeltaId, PeerId, RecordId
-from hive.wire.version import OWN
 
 ASKED_COUNT_MAX: Final = 128
 """The most deltas, and the most records, requested in one round."""
@@ -73,7 +72,6 @@ class Repairs(Component):
     """Asks the connected holders in turn, and backs off while none of them helps."""
 
     commands = (Repair,)
-    version = OWN.floor
 
     def __init__(self, dispatcher: Dispatcher) -> None:
         super().__init__(dispatcher.core)

@@ -7,7 +7,7 @@ from typing import Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Command, Done
-from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import CloseStream, Reply, RequestId, SendFrame, Store
 from hive.protocol.messages import WantRevocations
@@ -29,7 +29,7 @@ class ConfirmRevocations(Command):
 class RevocationCheck(Component):
     """Maintains `core.access.confirmation`."""
 
-    version = ANY_VERSION
+    connects_before_greeting = True
     has_upkeep = True
     commands = (ConfirmRevocations,)
 

@@ -29,7 +29,6 @@ from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, PeerId, RecordId
 from hive.wire.schema import Record, record
-from hive.wire.version import RECOVERY
 
 OFFERED_COUNT_MAX: Final = 256
 WANTED_COUNT_MAX: Final = 32
@@ -75,7 +74,6 @@ class Withdrawals(Component):
     """Exchanges withdrawals with peers. `applied` is called after each new one takes effect."""
 
     frames = (WithdrawalIds, WantWithdrawals, SignedWithdrawal)
-    version = RECOVERY
     has_upkeep = True
 
     def __init__(

@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from hive.protocol.component import ANY_VERSION, Component
+from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.messages import Records
 from hive.protocol.persistence.write_queue import WriteQueue
@@ -30,7 +30,6 @@ UNLISTED_COUNT_MAX: Final = 16
 class FormerNodes(Component):
     """Reviews the roster after each new node, and each revocation that arrives or is recorded."""
 
-    version = ANY_VERSION
     has_upkeep = True
 
     def __init__(self, core: Core, listed: ListedNodes, write_queue: WriteQueue) -> None:

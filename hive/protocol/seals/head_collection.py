@@ -73,7 +73,6 @@ from hive.wire.ids import (
     peer_id,
 )
 from hive.wire.schema import Record, record
-from hive.wire.version import OWN
 
 HOLDER_COUNT_MAX: Final = 256
 """Nodes asked for one seal; the asker's own organisation comes first."""
@@ -304,7 +303,6 @@ class HeadCollection(Component):
 
     frames = (WantSealHeads, SealHeads, WantSealRange, SealRange)
     commands = (CollectHeads,)
-    version = OWN.floor
 
     def __init__(self, core: Core, members: ListedNodes, pins: Pins) -> None:
         super().__init__(core)

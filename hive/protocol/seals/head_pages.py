@@ -27,7 +27,6 @@ from hive.wire.codec import Array, Integer
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import PeerId
 from hive.wire.schema import Many, Record, record
-from hive.wire.version import NEW_FORMATS
 
 BATCH_PAGE_COUNT: Final = 4
 """Pages in one reply. Verifying one takes about 2 ms."""
@@ -70,7 +69,6 @@ class PageStore(Protocol):
 class HeadPages(Component):
     """Exchanges pages. Roots passed to `publish` or `want` are kept in the store's metadata."""
 
-    version = NEW_FORMATS
     frames = (WantHeadPages, HeadPageBatch)
 
     def __init__(self, core: Core, write_queue: WriteQueue) -> None:

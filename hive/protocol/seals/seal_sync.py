@@ -38,7 +38,6 @@ from hive.trust.seals.paged_seals import SealPage
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record, record
-from hive.wire.version import NEW_FORMATS
 
 SLICE_PAUSE_US: Final = 2 * MILLISECOND_US
 COPIED_COUNT_MAX: Final = 256
@@ -55,7 +54,6 @@ class SealHeld(Record):
 class SealSync(Component):
     """The `PageStore` of seals. It calls `decided` with the logs of each page that arrives."""
 
-    version = NEW_FORMATS
     frames = (SealHeld,)
 
     def __init__(

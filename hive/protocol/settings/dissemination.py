@@ -134,7 +134,7 @@ class TreeConfig:
     message_bytes_max: int = MESSAGE_BYTES
     """Bytes of envelopes in one message. A larger delta is sent alone. Must fit in a frame."""
     link_burst_bytes: int = 8 * MEBIBYTE
-    """Burst size of a link's byte budget. Over it, payloads wait; older peers get digests."""
+    """Burst size of a link's byte budget. Over it, payloads wait."""
     link_refill_bytes_per_s: int = 8 * MEBIBYTE
     """Refill rate of that budget. A rate above the slowest link's only fills its outbox."""
     link_max: int = 1_024

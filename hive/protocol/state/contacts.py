@@ -39,7 +39,10 @@ class Contacts:
         """Regions from verified node records. An entry can outlive its contact."""
 
     def speaks(self, peer: PeerId, version: int) -> bool:
-        """Whether the protocol version agreed with a contact is at least `version`."""
+        """Whether the protocol version agreed with a contact is at least `version`.
+
+        False for an unknown peer, and until a greeting has succeeded.
+        """
         contact = self.get(peer)
         return contact is not None and contact.version >= version
 

@@ -44,6 +44,7 @@ from hive.transport.tls.tunnels import KEEPALIVE_S
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from hive.wire.interning import interned
+from hive.wire.version import UPGRADE_HINT
 
 SUBNET_COUNT_MAX: Final = 4_096
 """Subnets whose handshakes are counted, about 100 bytes each."""
@@ -110,18 +111,10 @@ class TlsStreams:
             await self._await_acceptance(stream)
         return stream
 
-    async def dial_unsafe_for_enrolment(
-        self, address: Address, version_min: int = 0
-    ) -> FrameStream:
-        """An unauthenticated stream, only for content sealed with an invite's secret.
-
-        Raises `TransportError` if the server's wire protocol is older than `version_min`.
-        """
+    async def dial_unsafe_for_enrolment(self, address: Address) -> FrameStream:
+        """An unauthenticated stream, only for content sealed with an invite's secret."""
         tls = await self._connect(address, self._contexts.unsafe_client)
         async with _closed_on_failure(tls):
-            older = [f"{ALPN_PREFIX}{version}" for version in range(version_min)]
-            if tls.selected_alpn_protocol() in older:
-                raise TransportError(f"that node must be upgraded to protocol {version_min}")
             stream = FrameStream(tls, self._config, address, None)
             await self._await_acceptance(stream)
         return stream
@@ -293,7 +286,9 @@ class TlsStreams:
         with trio.fail_after(seconds(self._config.handshake_deadline_us)):
             await tls.do_handshake()
         if not (tls.selected_alpn_protocol() or "").startswith((ALPN_PREFIX, ALPN_TUNNEL)):
-            raise MalformedFrame("the peer has no protocol version in common with this node")
+            raise MalformedFrame(
+                f"the peer has no protocol version in common with this node: {UPGRADE_HINT}"
+            )
         return tls
 
     def _tunnel_stream(self, tls: TlsSession, address: Address) -> FrameStream:

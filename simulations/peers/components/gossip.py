@@ -338,7 +338,9 @@ class GossipWorld(EngineHarness[GossipNode]):
             if here != there:
                 fate.crossings[here, there] = fate.crossings.get((here, there), 0) + 1
             fate.hops.setdefault(node.number, push.hops)
-        self._feed(node, Pushed(sender.peer, push.hops, bool(push.is_aside), push.gateway, ids))
+        size = sum(map(len, push.envelopes))
+        is_aside = bool(push.is_aside)
+        self._feed(node, Pushed(sender.peer, push.hops, is_aside, push.gateway, ids, size))
         fresh = [id for id in ids if id not in node.held]
         if fresh:
             self._post(INGRESS_US, node.number, source, STORE, fresh)

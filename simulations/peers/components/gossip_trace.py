@@ -2,7 +2,7 @@
 
 Deltas spread over a stable `overlay`, with streams and ingress modelled as in `gossip`. The trace
 covers each frame's size and fields and every delivery. Shuffles, churn, regions, namespaces, relay
-probes and reconciliation are left out, and dropping a neighbour ends the run.
+probes, credit and reconciliation are left out, and dropping a neighbour ends the run.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from typing import Any, Final
 from hive.errors import StateError
 from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.events import DeltasStored, Pushed, StoredDelta
-from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, ids_in
+from hive.protocol.dissemination.flow import Outflow
+from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, Sent, ids_in
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Push
 from hive.wire.clock import Now
@@ -59,6 +60,13 @@ class _Incoming:
         return -1 if self.source is None else self.source
 
 
+class _OpenOutflow(Outflow):
+    """The sending end of a link whose receiver takes every push at once."""
+
+    def is_window_full(self, now_us: int) -> bool:
+        return False
+
+
 class TreesWorld(EngineHarness[_Node]):
     """One cell of production dissemination machines."""
 
@@ -73,6 +81,9 @@ class TreesWorld(EngineHarness[_Node]):
         self.copies = [0] * config.written_count
         """The number of payloads received, by delta."""
         made = build_overlay(config, seed)
+        for machine in made.machines:
+            for link in machine.tree.links.values():
+                link.outflow = _OpenOutflow()
         self.nodes = [
             _Node(number, peer, machine, Draws(seed, "full outbox", entity_key(number)))
             for number, (peer, machine) in enumerate(zip(made.peers, made.machines, strict=True))
@@ -101,7 +112,8 @@ class TreesWorld(EngineHarness[_Node]):
     def _perform_one(self, node: _Node, effect: Any) -> None:
         if not isinstance(effect, Send):
             raise StateError(f"static views do not support {type(effect).__name__}")
-        self._send(node, self._numbers[effect.receiver], effect.payload)
+        if label_of_untrusted(effect.payload) != Sent.LABEL:
+            self._send(node, self._numbers[effect.receiver], effect.payload)
 
     def _set_timer(self, node: _Node, delay_us: int) -> None:
         if self.engine.now_us + delay_us < self.config.end_us:

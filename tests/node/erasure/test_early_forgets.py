@@ -9,10 +9,9 @@ import trio
 
 from hive.errors import NOT_CURRENT, NotFound, StoreError
 from hive.node.monitoring import health
-from hive.node.monitoring.currency import OLDER_SENDER, OVERFLOW, is_ready_for_reads
+from hive.node.monitoring.currency import OVERFLOW, is_ready_for_reads
 from hive.node.monitoring.resources import erasure
 from hive.node.runtime.driver import UNSTORED_DELTAS_MAX
-from hive.protocol.erasure.forget_exchange import ForgetExchange
 from hive.protocol.ingress import early_forgets
 from hive.protocol.pool.messages import WantDeltas
 from simulations.nodes.floods.loads import restart_with
@@ -372,13 +371,12 @@ def test_doctor_reports_a_text_outside_the_interest_that_only_its_log_can_erase(
 
 def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
     monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
-    causes = (OVERFLOW, OLDER_SENDER)
 
     @in_world
     async def _(world):
         async def warnings():
             page = await world.call(ACME, "list", prefix=SHARED)
-            return [text for text in page.get("warnings", ()) if text.endswith(causes)]
+            return [text for text in page.get("warnings", ()) if text.endswith(OVERFLOW)]
 
         ids = [await remember(world, text) for text in ("one", "two")]
         await until(world, lambda: has_text(world, ids[-1]))
@@ -392,18 +390,6 @@ def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
         await until(world, lambda: not any(has_text(world, id) for id in ids), seconds=120)
         await world.advance(1)
         assert await warnings() == []
-
-        monkeypatch.setattr(ForgetExchange, "version", 255)
-        await restart_with(world, ACME, quota_namespace_mib_max=1)
-        await world.advance(5)
-        world.node(ACME).store.write_failure = StoreError("the disk was full")
-        assert await warnings() == [f"{NOT_CURRENT} {OLDER_SENDER}"]
-        await world.advance(3)
-        assert await warnings() == []
-
-        await flood(world, "metadata", 1_100)
-        await world.advance(5)
-        assert await warnings() == [f"{NOT_CURRENT} {OLDER_SENDER}"]
 
 
 def test_a_node_that_a_full_disk_has_cut_off_is_not_ready_for_reads(in_world):

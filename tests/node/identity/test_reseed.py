@@ -26,7 +26,7 @@ async def with_standby_and_rule(world):
 
 
 def run(scenario, setup=with_standby_and_rule):
-    run_world(0, scenario, setup=setup, names=(FIRST, STANDBY, ORDINARY), is_upgraded=False)
+    run_world(0, scenario, setup=setup, names=(FIRST, STANDBY, ORDINARY), is_governed=False)
 
 
 async def sign_in(world, node, subject):
@@ -112,12 +112,9 @@ def test_a_node_without_the_issuer_key_says_that_the_seed_stays():
     run(scenario, with_rule)
 
 
-def test_the_seed_stays_without_a_theft_and_while_a_node_is_too_old(monkeypatch):
+def test_the_seed_stays_without_a_theft():
     async def scenario(world):
         await world.call(FIRST, "keys_reseed")
-        await steal_standby(world)
-        monkeypatch.setattr("hive.api.admin.keys.WORKLOAD_SALTS", 1_000)
-        assert f"upgrade {ORDINARY}," in (await world.call(FIRST, "keys_reseed"))["warnings"][0]
         assert len(world.node(FIRST).signers.derived.shared) == 1
 
     run(scenario)

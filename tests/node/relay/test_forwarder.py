@@ -19,7 +19,6 @@ from hive.node.relay.routes import Route
 from hive.protocol.connections import link_requests
 from hive.protocol.connections.link_requests import AnswerOverLink, LinkAnswer, LinkRequest
 from hive.trust.identity.invite import invite_id, seal_message
-from simulations.nodes.network import _StreamEnd
 from simulations.nodes.relays import flows
 from simulations.nodes.relays.runner import hide_all_but_relay
 
@@ -209,18 +208,3 @@ def test_only_a_member_polls_and_only_at_the_relay_that_it_named(in_three, monke
         await world.call("acme-1", "org_expel", name="cora", wait_s=1)
         await world.advance(1)
         assert await polling_after("cora-1", relay) == 0
-
-
-def test_a_node_of_an_earlier_release_gets_no_new_frame(in_three, monkeypatch):
-    @in_three
-    async def scenario(world):
-        taken = stall(world, "cora-1")
-        world.node("bell-1").network.contact(world.node("cora-1").own.peer).version = 10
-        with pytest.raises(TransportError, match=r"needs hive 0\.7"):
-            await client.exchange(route_to(world, "cora-1"), UNKNOWN_JOIN)
-        assert not taken
-        invited = await world.call("bell-1", "org_invite", name="dana")
-        assert invited["relays"] == [world.machines["acme-1"].listen]
-        monkeypatch.setattr(_StreamEnd, "selected_alpn_protocol", lambda stream: "hive/10")
-        with pytest.raises(TransportError, match="must be upgraded"):
-            await client.exchange(route_to(world, "acme-1"), UNKNOWN_JOIN)

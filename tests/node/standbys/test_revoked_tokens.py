@@ -5,11 +5,10 @@ from contextlib import nullcontext
 import pytest
 import trio
 
-from hive.errors import ResourceError, StoreError, Unauthenticated
+from hive.errors import StoreError, Unauthenticated
 from hive.node.credentials.tokens import token_hash
 from hive.node.monitoring import health
 from hive.node.runtime.followers.indexer import Indexer
-from hive.node.standbys.service import Standbys
 from simulations.nodes import homes
 from simulations.nodes.world import run_world
 from tests.support.node.shared_agents_world import (
@@ -104,7 +103,7 @@ def test_a_node_restored_from_before_its_promotion_gives_and_takes_revocations()
         await world.advance(15)
         await require_revocations_both_ways(world, tokens)
 
-    run_world(0, scenario, names=(FIRST, STANDBY), is_upgraded=False)
+    run_world(0, scenario, names=(FIRST, STANDBY), is_governed=False)
 
 
 def test_a_clone_of_a_lone_node_gives_and_takes_revocations():
@@ -122,24 +121,7 @@ def test_a_clone_of_a_lone_node_gives_and_takes_revocations():
         await world.advance(15)
         await require_revocations_both_ways(world, tokens)
 
-    run_world(0, scenario, names=(FIRST,), is_upgraded=False)
-
-
-def test_a_standby_that_gets_no_revocations_from_release_0_10_accepts_no_token(monkeypatch):
-    @with_standby
-    async def scenario(world):
-        token = await issue(world, FIRST, "bot")
-        with monkeypatch.context() as patch:
-            patch.setattr(Standbys, "_exchange_of", lambda self, *kinds: self)
-            await restore_across_rotation(world)
-            with pytest.raises(ResourceError, match=r"accepts no token.*issuer key"):
-                await world.call(STANDBY, "list", bearer=token)
-            assert not health.is_ready_for_reads(world.node(STANDBY))
-            assert "token_revocations_blocked" in codes(world, STANDBY)
-            assert await works(world, FIRST, token)
-        await world.advance(61)
-        assert await works(world, STANDBY, token)
-        assert "token_revocations_blocked" not in codes(world, STANDBY)
+    run_world(0, scenario, names=(FIRST,), is_governed=False)
 
 
 def test_a_first_node_restored_from_before_its_standby_gives_it_a_rotated_key():
@@ -153,7 +135,7 @@ def test_a_first_node_restored_from_before_its_standby_gives_it_a_rotated_key():
         await world.advance(15)
         assert await works(world, STANDBY, await issue(world, FIRST, "bot"))
 
-    run_world(0, scenario, names=(FIRST, STANDBY), is_upgraded=False)
+    run_world(0, scenario, names=(FIRST, STANDBY), is_governed=False)
 
 
 def test_a_revocation_on_a_full_disk_is_delivered_and_stored_once_there_is_room():

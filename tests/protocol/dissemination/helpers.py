@@ -72,15 +72,12 @@ class Bench:
         region: str = "eu",
         layer: int = CELL,
         seed: bytes = b"seed",
-        legacy: Sequence[PeerId] = (),
         probe_interval_us: int = 3_600 * SECOND_US,
     ) -> None:
         tree = replace(tree or TreeConfig(), probe_interval_us=probe_interval_us)
         config = DisseminationConfig(cell=ViewConfig(mesh_max=8 if is_mesh else 0), tree=tree)
         place = Place(b"org", "eu", CELL)
-        self.machine = Disseminator(
-            config, OWN, place, ("",), may, seed, is_legacy=legacy.__contains__
-        )
+        self.machine = Disseminator(config, OWN, place, ("",), may, seed)
         self.machine.handle(LevelsChanged({OWN: 1}), at())
         for peer in peers:
             self.link(peer, region, layer)
@@ -93,7 +90,7 @@ class Bench:
             view._take(peer, 1, MonotonicUs(0))
         self.machine.handle(LinkOpened(peer, place), at())
         self.machine.handle(InterestHeard(peer, ("",)), at())
-        if region == "eu" and not self.machine.is_legacy(peer):
+        if region == "eu":
             self.hear(peer, Graft(NAME, b""))
 
     def tell(self, event: Event, now_us: int = 0) -> list[Send]:
@@ -119,12 +116,16 @@ def labels(sends: list[Send]) -> list[tuple[str, PeerId]]:
     return [(label_of_untrusted(each.payload), each.receiver) for each in sends]
 
 
-def flood_then_honest(tree: TreeConfig) -> tuple[Bench, list[Send]]:
+def flood_then_honest(bench: Bench) -> list[Send]:
     """One organisation writes before and after another's delta 1, in the same namespace."""
-    bench = Bench(ALICE, tree=tree)
     flood = [replace(delta(number), org=b"flooder") for number in range(2, 100)]
     deltas = (*flood[:50], replace(delta(1), org=b"honest"), *flood[50:])
-    return bench, [send for each in deltas for send in bench.tell(DeltasStored((each,), None))]
+    return [send for each in deltas for send in bench.tell(DeltasStored((each,), None))]
+
+
+def pushed_ids(sends: list[Send]) -> list[bytes]:
+    frames = (send.payload for send in sends if label_of_untrusted(send.payload) == Push.LABEL)
+    return [x[:ID_BYTES] for frame in frames for x in Push.from_body_untrusted(frame).envelopes]
 
 
 PEER = b"p" * 20
@@ -150,7 +151,7 @@ class Writer:
             lambda peer, namespace, regions: namespace not in self.forbidden,
             b"seed",
             is_durable=lambda payload: payload.id not in self.uncommitted,
-            flow=FlowPorts(is_paced=lambda peer: True, meter=self.meter),
+            flow=FlowPorts(meter=self.meter),
         )
         self.tell(events.MemberKnown(PEER, place))
         self.tell(events.LinkOpened(PEER, place))

@@ -14,8 +14,10 @@ from tests.protocol.dissemination.helpers import (
 
 
 def test_a_flood_leaves_other_organisations_room_in_digests() -> None:
-    tree = TreeConfig(link_burst_bytes=1, message_bytes_max=1, digest_ids_max=8)
-    bench, _ = flood_then_honest(tree)
+    tree = TreeConfig(digest_ids_max=8)
+    bench = Bench(ALICE, tree=tree)
+    bench.hear(ALICE, Prune(NAME))
+    flood_then_honest(bench)
     (digest,) = bench.tick(tree.digest_interval_us)
     assert list(ids_in(IHave.from_body_untrusted(digest.payload).ids))[8:] == [id_of(1)]
 

@@ -14,6 +14,7 @@ from hive.protocol.dissemination.events import (
     LinkClosed,
     Pushed,
 )
+from hive.protocol.dissemination.flow import BURST_SPACING_US
 from hive.protocol.dissemination.messages import RING, Graft, IHave, Prune
 from hive.protocol.machine import Received
 from hive.protocol.messages import HOPS_MAX, Push
@@ -29,9 +30,9 @@ from tests.protocol.dissemination.helpers import (
     Bench,
     at,
     delta,
-    flood_then_honest,
     id_of,
     labels,
+    pushed_ids,
     pushes,
     stored,
 )
@@ -150,14 +151,14 @@ def test_a_peer_that_names_a_namespace_this_node_may_not_hold_is_blamed() -> Non
     assert not bench.tick(SECOND_US)
 
 
-def test_a_link_over_budget_gets_digests_and_can_graft_later() -> None:
+def test_a_link_over_budget_queues_the_rest_and_pushes_it_as_the_budget_refills() -> None:
     tree = TreeConfig(message_bytes_max=200, link_burst_bytes=300, link_refill_bytes_per_s=1_000)
     bench = Bench(ALICE, tree=tree)
-    assert len(pushes(bench.tell(stored(1, 2, 3, 4, 5, 6)))) == 1
+    assert pushed_ids(bench.tell(stored(1, 2, 3, 4, 5, 6))) == [id_of(1), id_of(2)]
     assert bench.machine.tree.counts.deferred == 4
-    (digest,) = bench.tick(SECOND_US)
-    graft = Graft(NAME, IHave.from_body_untrusted(digest.payload).ids)
-    assert pushes(bench.hear(ALICE, graft, 2 * SECOND_US))
+    assert not bench.tick(0)
+    assert pushed_ids(bench.tick(SECOND_US)) == [id_of(3), id_of(4)]
+    assert pushed_ids(bench.tick(2 * SECOND_US)) == [id_of(5), id_of(6)]
 
 
 def test_a_root_pushes_what_its_region_wrote_to_one_neighbour_in_each_other_region() -> None:
@@ -168,9 +169,12 @@ def test_a_root_pushes_what_its_region_wrote_to_one_neighbour_in_each_other_regi
 
 
 def test_a_flood_leaves_other_organisations_their_share_of_a_link() -> None:
-    _, sends = flood_then_honest(TreeConfig(link_burst_bytes=1_000, message_bytes_max=100))
-    assert len(sends) == 11
-    assert delta(1).envelope in sends[-1].payload
+    tree = TreeConfig(link_burst_bytes=1_000, link_refill_bytes_per_s=1_000, message_bytes_max=100)
+    bench = Bench(ALICE, tree=tree)
+    flood = tuple(replace(delta(number), org=b"flooder") for number in range(2, 100))
+    assert len(pushed_ids(bench.tell(DeltasStored(flood, None)))) == 10, "the link's whole burst"
+    bench.tell(DeltasStored((replace(delta(1), org=b"honest"),), None))
+    assert pushed_ids(bench.tick(BURST_SPACING_US)) == [id_of(1)]
 
 
 def test_a_node_with_too_many_children_prunes_one_of_the_largest_organisation() -> None:
@@ -191,16 +195,6 @@ def test_a_refused_child_grafts_another_parent_but_not_without_end() -> None:
     assert labels(bench.hear(BOB, Prune(NAME), SECOND_US)) == [("graft", ALICE)]
     assert labels(bench.hear(ALICE, Prune(NAME), SECOND_US)) == [("graft", BOB)]
     assert not bench.hear(BOB, Prune(NAME), SECOND_US)
-
-
-def test_a_link_to_an_older_release_starts_eager_and_is_pruned_by_namespace() -> None:
-    bench = Bench(ALICE, legacy=[ALICE], probe_interval_us=SECOND_US)
-    bench.tell(LevelsChanged({}))
-    assert labels(bench.tell(stored(1))) == [("push", ALICE)], "it is not grafted as a parent"
-    assert not bench.tick(SECOND_US), "nor probed"
-    bench.hear(ALICE, Prune("acme/other"))
-    assert not pushes(bench.tell(stored(2, namespace="acme/other")))
-    assert pushes(bench.tell(stored(3))) == [ALICE]
 
 
 def test_records_precede_their_delta_and_go_only_where_it_may() -> None:

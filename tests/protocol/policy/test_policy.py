@@ -161,11 +161,11 @@ def test_a_second_receipt_adds_nothing_to_a_final_answer(world):
     assert past(now_ms() - 15_000) == Past(True)
 
 
-def test_a_node_of_protocol_4_is_sent_nothing_under_a_policy(world):
+def test_a_contact_is_sent_nothing_under_a_policy_before_its_greeting(world):
     world.enact("acme/x")
     core, peer = world.eu.peer.core, world.us.peer.core.own.peer
     assert core.access.may_hold(peer, "acme/x")
-    core.contacts.get(peer).version = 4
+    core.contacts.get(peer).version = 0
     assert (core.access.may_hold(peer, "acme/x"), core.access.may_hold(peer, "acme/y")) == (
         False,
         True,

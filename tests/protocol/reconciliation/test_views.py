@@ -33,13 +33,11 @@ def logs():
 class Pair:
     """Two replicas with the first delta of each log. The first hides `hidden` from the second."""
 
-    def __init__(self, logs, lacking=(), hidden=(), is_old=False, **settings):
+    def __init__(self, logs, lacking=(), hidden=(), **settings):
         self.hidden, self.asked_count = tuple(hidden), 0
         config = ReconciliationConfig(**settings)
-        self.one = Replica(
-            peer(1), self.admits, config, view_key=lambda _: None if is_old else self.hidden
-        )
-        self.two = Replica(peer(2), config=config, view_key=lambda _: None if is_old else ())
+        self.one = Replica(peer(1), self.admits, config, view_key=lambda _: self.hidden)
+        self.two = Replica(peer(2), config=config, view_key=lambda _: ())
         self.world = World(self.one, self.two)
         for number, log in enumerate(logs):
             for replica in (self.one, self.two)[: 1 if number in lacking else 2]:
@@ -76,14 +74,6 @@ def test_one_difference_is_found_without_reading_or_listing_most_namespaces(logs
     assert pair.is_equal
     assert sum(len(each.roots) for each in messages if isinstance(each, Roots)) < COUNT // 3
     assert pair.asked_count < COUNT // 2
-
-
-def test_an_older_peer_is_sent_no_ranges(logs):
-    pair = Pair(logs, is_old=True)
-    pair.world.give(pair.one, logs[1_200])
-    messages = pair.compare(pair.two)
-    assert pair.is_equal
-    assert not any(isinstance(each, SkipRoots) for each in messages)
 
 
 def test_scattered_changes_converge_over_short_sessions(logs):

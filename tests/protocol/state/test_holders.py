@@ -14,7 +14,6 @@ from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Author
 from hive.protocol.dissemination.messages import IHave
 from hive.protocol.messages import Deltas, Forks, WantDeltas
-from hive.protocol.pins import Pin
 from hive.protocol.ports import PutDelta
 from hive.trust.envelope import sign_record
 from hive.trust.revocation import COMPROMISED, RETIRED, ROTATED, make_revocation
@@ -98,24 +97,13 @@ def test_foreign_data_that_is_already_stored_is_kept_and_not_passed_on(mesh):
     assert BOARD.encode() not in mesh.heard
 
 
-def test_an_old_node_that_sends_private_data_is_refused_but_not_banned(mesh):
+def test_a_node_that_sends_private_data_is_refused_but_not_banned(mesh):
     delta = mesh.acme.store.delta(mesh.write(BOARD)).delta
     for _ in range(40):
         mesh.send(mesh.acme, mesh.bell, Deltas((delta.to_bytes(),)))
         mesh.send(mesh.acme, mesh.bell, IHave(BOARD, delta.id[:16], b"\1"))
     assert not mesh.bell.store.namespaces()
     assert id_of(mesh.acme) in mesh.bell.peer.core.connected
-
-
-def test_an_old_node_gets_no_new_frames_and_is_asked_for_no_foreign_data(mesh):
-    mesh.acme.peer.handshakes.known.get(id_of(mesh.bell)).version = 4
-    mesh.acme.peer.replication.pins.keep("test", [id_of(mesh.bell), id_of(mesh.corp)])
-    mesh.world.run(10)
-    assert Pin(True).to_body() not in mesh.heard
-    assert id_of(mesh.acme) in mesh.corp.peer.replication.disseminator.pinned
-    link = mesh.bell.peer.replication.disseminator.tree.links[id_of(mesh.acme)]
-    assert link.wants("commons")
-    assert not link.wants("bell/board")
 
 
 def test_a_fork_proof_is_sent_only_to_holders_of_its_namespace(mesh):

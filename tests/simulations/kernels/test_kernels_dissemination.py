@@ -66,6 +66,7 @@ CASES = {
     "four neighbours": replace(QUIET, neighbour_count=4, loss_ppm=50_000),
     "a burst": BURST,
     "a burst into full outboxes": replace(BURST, loss_ppm=100_000),
+    "large batches": replace(BURST, peer_count=30, author_count=2, payload_bytes=12_000),
     "links that afford little": SMALL,
     "rash, and many": replace(SMALL, peer_count=100, warm_count=5),
 }
@@ -137,6 +138,7 @@ CHANGES = (
     Change(f"{KERNELS}/plumtree.py", "if 2 * late_us > patience:", "if late_us > patience:"),
     Change(f"{KERNELS}/edges.py", "if not c.m[i, t.HAS_ANNOUNCED]:", "if False:"),
     Change(f"{KERNELS}/missing.py", "unqueue(c, i, k, ids[at])", "pass"),
+    Change(f"{KERNELS}/pacing.py", "if link[t.QUEUED] or ", "if "),
     Change(f"{KERNELS}/missing.py", "wait = 0", "pass"),
     Change(f"{KERNELS}/ranked_trees.py", "count > c.s[t.S_CHILDREN]", "False"),
     Change(f"{KERNELS}/ranked_trees.py", "-link[t.REFUSED_AT],", "0,"),

@@ -28,15 +28,12 @@ def expiring(node: Node, now_ms: int) -> dict[str, int]:
     return {name: end_ms for name, end_ms in _partners(node, now_ms).items() if end_ms < by_ms}
 
 
-def remedy(name: str, has_expired: bool) -> str:
+def remedy(name: str) -> str:
     """How the root's holders renew a partner."""
-    text = (
+    return (
         f"Run `hive org extend {name}`, as must enough of any other root holders. One whose root "
         f"key is offline then runs `hive org approve {name} --fingerprint FINGERPRINT --dir DIR`."
     )
-    if has_expired:
-        text += " If it runs an earlier release, also send it `hive org export -o FILE` to admit."
-    return text
 
 
 def findings(node: Node) -> list[Finding]:
@@ -46,7 +43,7 @@ def findings(node: Node) -> list[Finding]:
         Code.PARTNER_EXPIRING.finding(
             cause="An expired organisation cannot use shared namespaces."
             + renewals.why_not_automatic(node),
-            remedy=remedy(name, end_ms <= now_ms),
+            remedy=remedy(name),
             detail=f"{name}: "
             + ("expired" if end_ms <= now_ms else f"{(end_ms - now_ms) // DAY_MS} days left"),
         )

@@ -42,8 +42,8 @@ def findings(node: Node) -> Iterator[Finding]:
         is_running = node.network.is_connected(peer_id(standby.identity, standby.org))
         yield Code.STANDBY_UNREACHED.finding(
             f"Tokens, agents and other shared state do not reach the standby {standby.name}.",
-            "It catches up when both nodes run. If it is running, see `hive doctor` there; it and "
-            "any relay between them need hive 0.9 or later. If it is gone for good, retire it.",
+            "It catches up when both nodes run. If it is running, see `hive doctor` there. "
+            "If it is gone for good, retire it.",
             reason,
             severity="warning" if is_running else "info",
         )

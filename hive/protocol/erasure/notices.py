@@ -2,8 +2,8 @@
 
 There are two kinds, and in both a node that gets the header late would wait for the body for ever:
 
-- Protocol 4 let one organisation forget another's memories, and later protocols do not. The forget
-  does not prove that it was applied under protocol 4, because its author chose its date.
+- A store may hold an *unscoped* forget, which erased another organisation's memory. Today's rules
+  give it no such effect, and its date proves nothing about the rules then, as its author chose it.
 - An edit that keeps a forgotten text, such as a new tag, is erased although no forget names it.
   Only its body showed that it kept the text.
 
@@ -38,7 +38,6 @@ from hive.wire.codec import Array, Octets
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import DIGEST_BYTES, DeltaId, PeerId, RecordId
 from hive.wire.schema import Record, record
-from hive.wire.version import EXTENSIONS
 
 DISPUTED_COUNT_MAX: Final = 1_024
 EDIT_COUNT_MAX: Final = 256
@@ -56,10 +55,9 @@ class AlreadyErased(Record):
     ids: Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), ID_COUNT_MAX)]
 
 
-class LegacyForgets(Component):
+class ErasureNotices(Component):
     """Sends and checks `AlreadyErased`."""
 
-    version = EXTENSIONS
     frames = (AlreadyErased,)
 
     def __init__(self, core: Core, dispatch: Callable[[Sequence[Output], Now], Effects]) -> None:
@@ -78,18 +76,17 @@ class LegacyForgets(Component):
 
     def notices(self, peer: PeerId, served: Sequence[Delta]) -> list[bytes]:
         """The frames that accompany erased deltas served to a peer."""
-        if not self.core.contacts.speaks(peer, self.version):
-            return []
-        ids = tuple(delta.id for delta in served if self._is_legacy(delta) or self._is_edit(delta))
+        ids = tuple(
+            delta.id for delta in served if self._has_unscoped_forget(delta) or self._is_edit(delta)
+        )
         pages = range(0, len(ids), ID_COUNT_MAX)
         return [AlreadyErased(ids[first : first + ID_COUNT_MAX]).to_body() for first in pages]
 
-    def _is_legacy(self, delta: Delta) -> bool:
+    def _has_unscoped_forget(self, delta: Delta) -> bool:
         forgets = self.core.reader.forgets_of(delta.id)
         return any(not each.org and each.author != delta.header.author for each in forgets)
 
     def _is_edit(self, delta: Delta) -> bool:
-        """An older receiver ignores the notice, unless a forget names the delta."""
         reader = self.core.reader
         held = reader.delta(delta.id)
         if held is None or not is_dropped(reader, held) or reader.forgets_of(delta.id):

@@ -10,7 +10,7 @@ from hive.memory.deltas.authority import has_authority
 from hive.memory.deltas.log import State
 from hive.memory.proofs.evidence import judge_deltas
 from hive.protocol import events as ev
-from hive.protocol.erasure.legacy_forgets import AlreadyErased
+from hive.protocol.erasure.notices import AlreadyErased
 from hive.protocol.ingress import batches
 from hive.protocol.messages import Deltas, Records
 from hive.store.lmdb.consistency import check
