@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from hive.errors import MalformedFrame
+from hive.errors import HiveError, MalformedFrame
 from hive.federation.ceremony import combine_ceremony, sign_ceremony
 from hive.federation.file import read_revocation
 from hive.federation.seal_files import without_pages
@@ -16,7 +16,7 @@ from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
 from hive.node.issuer.enrolment import join
 from hive.node.trust import seals, signing
-from hive.trust.records import PagedRevocation, RevocationRecord
+from hive.trust.records import SEAL_ENTRY_COUNT_MAX, PagedRevocation, RevocationRecord
 from tests.support.node.node_world import address, federation, found, living, run, settled, until
 
 pytestmark = pytest.mark.virtual_time
@@ -57,6 +57,26 @@ def test_a_large_rotation_after_a_plain_init_keeps_every_write(tmp_path: Path):
             assert verify_bundle(bundle, None, signing.record_time_ms()).totals == {
                 "valid": LOG_COUNT
             }
+
+    run(main)
+
+
+@pytest.mark.release
+def test_an_agent_of_4100_namespaces_is_revoked_after_a_plain_init(tmp_path: Path, monkeypatch):
+    monkeypatch.setattr(seals, "SEAL_ENTRY_COUNT_MAX", SEAL_ENTRY_COUNT_MAX)
+    initialise(tmp_path / "home", listen="127.0.0.1:0")
+
+    async def main():
+        async with living(Home(tmp_path / "home"), is_online=False) as one:
+            await one.call("agent_issue", name="app")
+            for number in range(4_100):
+                namespace = f"home/users/u{number}"
+                last = await one.call("remember", agent="app", text="Hello", namespace=namespace)
+            await one.call("revoke", name="app")
+            assert has_whole_seal(one)
+            assert (await one.call("get", id=last["id"]))["text"] == "Hello"
+            with pytest.raises(HiveError, match="revoked"):
+                await one.call("remember", agent="app", text="Again", namespace=namespace)
 
     run(main)
 

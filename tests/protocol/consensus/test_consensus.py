@@ -82,7 +82,7 @@ def test_nine_voters_survive_the_loss_of_a_region():
     assert hive.increment(first).is_unavailable
 
 
-def test_all_voters_are_replaced_and_a_late_node_follows_by_snapshot():
+def test_all_voters_are_replaced_and_a_late_node_follows_by_snapshot(old_log):
     hive = Governed(nodes=5, voters=1)
     old, *new, late = hive.nodes
     stale = charter(hive.world.federation, VOTERS, hive.log(old).ledger.last, [old.identity.record])

@@ -6,6 +6,7 @@ import pytest
 
 from hive.errors import ConfigError, ProtocolViolation, StateError
 from hive.protocol.certified_log.anchors import index as anchors
+from hive.protocol.certified_log.anchors.table import CLOSE_ROOTS, CloseRoots
 from hive.protocol.certified_log.certificates import verify_certificate
 from hive.protocol.certified_log.charter import RESET, verify_charter
 from hive.protocol.certified_log.entries import Endorsement, Entry
@@ -110,9 +111,10 @@ def test_followers_validate_what_the_leader_sends(hive, log):
         assert not log.voter.is_valid(Slot(replace(entry, **change)), last), change
 
 
-def test_built_in_commands_are_validated(hive, log):
-    voter, replica, none = hive.nodes[0], hive.nodes[3], bytes(32)
-    member = next(iter(log.members.nodes.values()))
+def test_the_anchors_of_an_old_log_are_validated(old_log):
+    hive = Governed(nodes=2, voters=1)
+    voter, replica = hive.nodes
+    none = bytes(32)
     foreign = anchors.Anchor(
         anchors.AuthorLog(none, "bell", (), ()), anchors.AnchoredHead(1, none, none, none)
     )
@@ -120,6 +122,18 @@ def test_built_in_commands_are_validated(hive, log):
         (voter, "anchor", anchors.Anchors((foreign,), True), "outside"),
         (voter, "close", anchors.Close(hive.now_ms + 60_000), "in the past"),
         (replica, "close", anchors.Close(1), "only a voter"),
+        (voter, CLOSE_ROOTS, CloseRoots(1, ()), "must first be upgraded"),
+    ):
+        assert reason in hive.ask(node, Propose(kind, payload.to_body())).outcome.refusal
+
+
+def test_built_in_commands_are_validated(hive, log):
+    voter, replica = hive.nodes[0], hive.nodes[3]
+    member = next(iter(log.members.nodes.values()))
+    for node, kind, payload, reason in (
+        (voter, "close", anchors.Close(1), "takes anchor roots instead"),
+        (voter, CLOSE_ROOTS, CloseRoots(hive.now_ms + 60_000, ()), "in the past"),
+        (replica, CLOSE_ROOTS, CloseRoots(1, ()), "only a voter"),
         (voter, "members", Roster((replace(member, region="moon"),)), "does not match"),
         (voter, "members", Roster((), (member.record,)), "not a revocation"),
         (voter, "members", anchors.Close(1), "malformed"),

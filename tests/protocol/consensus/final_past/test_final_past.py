@@ -115,7 +115,7 @@ def test_anchoring_works_in_pages_and_then_checks_only_logs_that_changed(monkeyp
     assert hive.past(leader, at_ms) == Past(True)
     hive.run(12)
     finality = hive.anchoring(writer).finality
-    monkeypatch.setattr(finality, "anchored", spy := Mock(wraps=finality.anchored))
+    monkeypatch.setattr(finality, "covered", spy := Mock(wraps=finality.covered))
     id = hive.write(writer, "new")
     close(hive, at_ms := hive.now_ms)
     assert {call.args[0].delta for call in spy.call_args_list} == {id}
