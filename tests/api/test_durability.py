@@ -21,7 +21,7 @@ KEPT, DROPPED = "# Rivers\n\nOtters live here.\n", "\n# Seas\n\nA walrus was see
 
 @pytest.fixture
 def home(tmp_path):
-    return Home(initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True).path)
+    return Home(initialise(tmp_path / "home", listen="127.0.0.1:0").path)
 
 
 async def commit(node):

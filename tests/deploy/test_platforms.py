@@ -43,7 +43,7 @@ main()
 
 @pytest.fixture
 def laptop(tmp_path):
-    initialise(tmp_path / "node", listen="127.0.0.1:0", upgraded=True)
+    initialise(tmp_path / "node", listen="127.0.0.1:0")
     return Laptop(tmp_path / "node")
 
 

@@ -47,7 +47,7 @@ def test_a_following_node_edits_what_the_first_node_reissued(in_world, tmp_path)
 
 def test_a_restore_of_a_lost_store_repeats_edits_but_keeps_erased_text_out(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    run("home", "init", "--upgraded")
+    run("home", "init")
     write("notes.md", notes("Monday"))
     run("home", "import", "notes.md")
     run("home", "subject", "erase", "Anna", "--yes")

@@ -28,7 +28,7 @@ def files_with(folder, text):
 
 @pytest.fixture
 def home(tmp_path):
-    initialise(home := tmp_path / "home", upgraded=True)
+    initialise(home := tmp_path / "home")
     (folder := tmp_path / "ward of Schmidt").mkdir()
     (folder / "Anna Schmidt.md").write_text("Has diabetes.\n")
     (folder / "Bo.md").write_text("The gate closes at nine.\n")

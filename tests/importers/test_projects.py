@@ -22,7 +22,7 @@ def opened(tmp_path_factory):
     """`hive mcp share` needs a running node."""
     with Federation(tmp_path_factory.mktemp("projects"), {}) as nodes:
         home = nodes.home("home")
-        run(home, "init", "--upgraded", "--listen", "127.0.0.1:0")
+        run(home, "init", "--listen", "127.0.0.1:0")
         nodes.start("home")
         with connect(home) as client:
             yield home, client

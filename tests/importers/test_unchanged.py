@@ -19,7 +19,7 @@ from tests.support.store.row_counts import counting_rows, update_indexes
 
 @pytest.fixture(scope="module")
 def opened(tmp_path_factory):
-    initialise(home := tmp_path_factory.mktemp("cost") / "home", upgraded=True)
+    initialise(home := tmp_path_factory.mktemp("cost") / "home")
     with connect(home) as client:
         yield home, client
 

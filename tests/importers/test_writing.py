@@ -13,7 +13,7 @@ from tests.support.importers.marks import as_release_8
 def test_a_file_that_an_earlier_release_imported_is_neither_duplicated_nor_revived(
     parsed, tmp_path
 ):
-    initialise(tmp_path / "home", upgraded=True)
+    initialise(tmp_path / "home")
     with connect(tmp_path / "home") as client, Marks(tmp_path / "marks") as marks:
         content = lines({"text": "a", "yard": "east"}, {"text": "b", "yard": "west"})
         earlier = parsed("a.jsonl", content)
@@ -36,7 +36,7 @@ def test_a_file_that_an_earlier_release_imported_is_neither_duplicated_nor_reviv
 def test_an_import_whose_links_would_be_refused_writes_no_memory(parsed, tmp_path):
     relation = {"source": "ann", "relationship": "keeps", "target": "bees"}
     export = {"results": [{"id": "1", "memory": "Keeps bees"}], "relations": [relation]}
-    initialise(tmp_path / "home", upgraded=True)
+    initialise(tmp_path / "home")
     with connect(tmp_path / "home") as client, Marks(tmp_path / "marks") as marks:
         client.agent_issue(
             name="scribe", capabilities=[{"prefix": "home", "actions": ["remember"]}]
@@ -51,7 +51,7 @@ def test_an_import_that_exceeds_a_quota_writes_none_of_its_batches(parsed, tmp_p
         records = ({"text": f"{n} {'x' * 2_500}", "indexed": False} for n in range(count))
         return [parsed("a.jsonl", lines(*records))]
 
-    initialise(tmp_path / "home", upgraded=True)
+    initialise(tmp_path / "home")
     config.amend(tmp_path / "home" / "config.toml", quota_namespace_mib_max=1)
     with connect(tmp_path / "home") as client, Marks(tmp_path / "marks") as marks:
         with pytest.raises(Refused, match="over_quota"):

@@ -19,7 +19,7 @@ COUNT = 640
 
 @pytest.fixture(scope="module")
 def home(tmp_path_factory):
-    initialise(path := tmp_path_factory.mktemp("growth") / "home", upgraded=True)
+    initialise(path := tmp_path_factory.mktemp("growth") / "home")
     with connect(path) as client:
         for priority in (3, 10, 1):
             client.remember(f"Rule {priority}", priority=priority)

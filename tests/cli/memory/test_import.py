@@ -53,7 +53,7 @@ def asked(home: Path, *words: str) -> dict[str, Any]:
 
 @pytest.fixture
 def home(tmp_path: Path) -> Path:
-    assert typed(tmp_path / "home", "init", "--upgraded").exit_code == 0
+    assert typed(tmp_path / "home", "init").exit_code == 0
     return tmp_path / "home"
 
 
@@ -286,7 +286,7 @@ def test_a_refused_bundle_is_not_reported_as_imported(home: Path, tmp_path: Path
     asked(home, "remember", "Otters hold hands")
     stranger, bundle = tmp_path / "stranger", tmp_path / "otters.bundle"
     assert typed(home, "export", "--namespace", "home", "-o", str(bundle)).exit_code == 0
-    assert typed(stranger, "init", "--upgraded").exit_code == 0
+    assert typed(stranger, "init").exit_code == 0
     done = typed(stranger, "import", str(bundle))
     assert (done.exit_code, "foreign_federation" in done.stderr) == (3, True)
 

@@ -113,7 +113,7 @@ def test_the_next_sync_finishes_a_partly_stored_batch(space, monkeypatch, has_li
 
 def test_a_sync_that_is_killed_inside_a_batch_loses_nothing(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    run("home", "init", "--upgraded")
+    run("home", "init")
     write("a.csv", table(range(200), 1))
     run("home", "import", "a.csv")
     write("a.csv", table(range(190), 2))

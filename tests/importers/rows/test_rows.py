@@ -253,7 +253,7 @@ def test_a_sync_after_a_restore_repeats_only_what_was_lost(tmp_path, monkeypatch
         run("home", "kg", "import", "l.csv", *SYNC)
 
     monkeypatch.chdir(tmp_path)
-    run("home", "init", "--upgraded")
+    run("home", "init")
     sync("a1", "b1", "c1", "Orla")
     run("home", "subject", "erase", "Orla", "--yes")
     run("home", "backup", "monday")

@@ -22,7 +22,7 @@ DAY_MS = 86_400_000
 
 @pytest.fixture
 def client(skew, tmp_path):
-    initialise(tmp_path / "home", upgraded=True)
+    initialise(tmp_path / "home")
     with connect(tmp_path / "home") as connected:
         yield connected
 
