@@ -7,6 +7,9 @@ from typing import Any, Final
 
 import click
 
+from hive.batches import batched
+from hive.decoding import decode_text
+
 from ..common.command import command, group
 from ..common.custody import CUSTODY, call_with_custody
 from ..common.grants import allow_option, assertion_option, hours_option
@@ -150,7 +153,7 @@ def issue_many(
     """
     if not (allowed or private):
         raise click.UsageError("give the agents their rights with --allow or --private")
-    names = read_file_bounded(file, NAMES_BYTES_MAX).decode("utf-8-sig", "replace").split()
+    names = decode_text(read_file_bounded(file, NAMES_BYTES_MAX), errors="replace").split()
     if not names:
         raise click.UsageError(f"{file} contains no names")
 
@@ -162,8 +165,8 @@ def issue_many(
     issued: list[dict[str, str]] = []
     try:
         with session.client() as client:
-            for start in range(0, len(names), BATCH_COUNT):
-                items = [item(name) for name in names[start : start + BATCH_COUNT]]
+            for batch in batched(names, BATCH_COUNT):
+                items = [item(name) for name in batch]
                 issued += client.call("agent_issue_many", items=items, tokens=tokens)["agents"]
     finally:
         if issued:

@@ -1,15 +1,12 @@
-"""Formats times and durations for people."""
+"""Formats times for people."""
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from hive.wire.clock import LAST_ISO_MS, iso_time
 
 
 def moment(wall_ms: int) -> str:
     """Formats Unix milliseconds as a UTC timestamp, to the second; "-" for 0."""
     if not wall_ms:
         return "-"
-    try:
-        return datetime.fromtimestamp(wall_ms // 1_000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    except (OverflowError, ValueError, OSError):
-        return "permanently"
+    return iso_time(wall_ms) if wall_ms <= LAST_ISO_MS else "permanently"

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
+from hive.batches import batched
 from hive.node import clocks
 from hive.testbed.calibration import verifies_per_second
 from hive.testbed.federation import COMMONS, Federation
@@ -74,8 +75,7 @@ def _write_share(
 ) -> list[Memory]:
     written: list[Memory] = []
     with member.connection() as client:
-        for first in range(0, len(texts), BATCH_COUNT):
-            some = texts[first : first + BATCH_COUNT]
+        for some in batched(texts, BATCH_COUNT):
             items = [{"text": each.text, "source": "stdlib"} for each in some]
             ids = client.remember_many(items, namespace=f"{COMMONS}/stdlib")
             written += [

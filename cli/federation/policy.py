@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -11,6 +10,7 @@ from typing import Any, Final
 
 import click
 
+from hive.decoding import decode_text, line_of
 from hive.errors import ConfigError, LineError
 
 from ..common.command import command, group
@@ -310,11 +310,10 @@ def _renumbered(message: str, file: Path, source: str) -> str:
 
 
 def _decode(content: bytes) -> str:
-    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     try:
-        return content.decode("utf-16" if is_wide else "utf-8")
+        return decode_text(content)
     except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
+        line = line_of(error)
         raise LineError(f"line {line}: this is not UTF-8", hint="save it as UTF-8") from None
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import os
 import re
 from collections.abc import Callable
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
 
+from hive.decoding import decode_text
 from hive.errors import ConfigError, MalformedFrame, StateError
 from hive.paths import read_path
 
@@ -338,8 +338,7 @@ def _text_of(argument: str) -> str:
             )
             raise MalformedFrame("the invite is truncated or altered", hint=hint)
     content = read_file_bounded(read_path(argument), INVITE_BYTES_MAX)
-    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    return content.decode("utf-16" if is_wide else "utf-8-sig", "replace")
+    return decode_text(content, errors="replace")
 
 
 def require_one_stdin_reader(session: Session, invite: str) -> None:

@@ -15,6 +15,7 @@ from typing import Any, Final, TypeAlias
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.erasure.forget_repeater import repeat_forgets_now
@@ -117,8 +118,8 @@ class LateWrites:
         errors = []
         for (agent, _), group in groupby(writes, self._signer_and_namespace):
             ids = [kept.delta.id.hex() for kept in group]
-            for start in range(0, len(ids), BATCH_COUNT):
-                arguments = {"ids": ids[start : start + BATCH_COUNT], "agent": agent}
+            for batch in batched(ids, BATCH_COUNT):
+                arguments = {"ids": batch, "agent": agent}
                 try:
                     if signer := self._node.agents.find(agent or self._node.settings.agent):
                         await self._node.agents.use(signer)

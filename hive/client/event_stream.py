@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any, Final
 from urllib.parse import urlencode
+
+from httpx2 import ServerSentEvent
 
 from hive.api.errors import from_plain
 from hive.client.requests import to_json
@@ -30,31 +32,26 @@ def stream_path(arguments: Mapping[str, Any]) -> str | None:
     return path if len(path) <= URL_LENGTH_MAX else None
 
 
-class PageParser:
+class PageCollector:
     """Collects a node's events into pages. Each checkpoint completes one."""
 
     def __init__(self) -> None:
-        self._unread = b""
-        self._name = b""
         self._changes: list[Any] = []
 
-    def feed(self, chunk: bytes) -> Iterator[dict[str, Any]]:
-        """Raises the error that ends the stream."""
-        *lines, self._unread = (self._unread + chunk).split(b"\n")
-        for line in lines:
-            field, _, value = line.partition(b":")
-            if field == b"event":
-                self._name = value.strip()
-            elif field == b"data" and self._name == b"change":
-                self._changes.append(_parsed(value))
-            elif field == b"data" and self._name == b"checkpoint":
-                yield {**_parsed(value), "changes": self._changes}
-                self._changes = []
-            elif field == b"data" and self._name == b"error":
-                raise from_plain(_parsed(value))
+    def add(self, event: ServerSentEvent) -> dict[str, Any] | None:
+        """Returns the page that the event completes. Raises the error that ends the stream."""
+        if event.event == "change":
+            self._changes.append(_parsed(event.data))
+        elif event.event == "checkpoint":
+            page = {**_parsed(event.data), "changes": self._changes}
+            self._changes = []
+            return page
+        elif event.event == "error":
+            raise from_plain(_parsed(event.data))
+        return None
 
 
-def _parsed(data: bytes) -> Any:
+def _parsed(data: str) -> Any:
     try:
         return json.loads(data)
     except ValueError:

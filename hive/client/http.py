@@ -17,7 +17,7 @@ import httpx2
 
 from hive.api.errors import from_plain
 from hive.authorities import accepting_private_authorities, client_context
-from hive.client.event_stream import PageParser, stream_path
+from hive.client.event_stream import PageCollector, stream_path
 from hive.client.faults import closed
 from hive.client.remote import CONNECT_S, PATIENCE_S_MAX
 from hive.client.requests import Token, to_json
@@ -67,7 +67,7 @@ class HttpLink:
     def __init__(self, options: Mapping[str, Any]) -> None:
         self._http = httpx2.Client(**options)
         self._watch_http = httpx2.Client(**{**options, **_WATCH_POOL})
-        self._streams: dict[PageParser, socket.socket | None] = {}
+        self._streams: dict[PageCollector, socket.socket | None] = {}
         """Each stream's socket, once its response has begun."""
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
@@ -97,8 +97,8 @@ class HttpLink:
         return self._pages(path) if path else None
 
     def _pages(self, path: str) -> Pages:
-        parser = PageParser()
-        self._streams[parser] = None
+        pages = PageCollector()
+        self._streams[pages] = None
         try:
             with _transport_errors(self._watch_http):
                 request = _stream_request(self._watch_http, path)
@@ -108,11 +108,11 @@ class HttpLink:
                         response.read()
                         _result(response)
                     if network := response.extensions.get("network_stream"):
-                        self._streams[parser] = network.get_extra_info("socket")
-                    for chunk in response.iter_bytes():
-                        yield from parser.feed(chunk)
+                        self._streams[pages] = network.get_extra_info("socket")
+                    events = httpx2.EventSource(response, max_event_size=None)
+                    yield from filter(None, map(pages.add, events))
         finally:
-            del self._streams[parser]
+            del self._streams[pages]
 
     def close(self) -> None:
         """Closes the connections. Only a shutdown wakes a thread that waits for a stream."""
@@ -158,20 +158,20 @@ class AsyncHttpLink:
         return self._pages(path) if path else None
 
     async def _pages(self, path: str) -> AsyncPages:
-        parser = PageParser()
+        pages = PageCollector()
         with _transport_errors(self._watch_http):
             request = _stream_request(self._watch_http, path)
             async with aclosing(await self._watch_http.send(request, stream=True)) as response:
                 if not response.is_success:
                     await response.aread()
                     _result(response)
-                chunks = response.aiter_bytes()
+                events = aiter(httpx2.EventSource(response, max_event_size=None))
                 try:
-                    async for chunk in chunks:
-                        for page in parser.feed(chunk):
+                    async for event in events:
+                        if page := pages.add(event):
                             yield page
                 finally:
-                    await _unwind(chunks)
+                    await _unwind(events)
 
     async def aclose(self) -> None:
         """Closes the connections."""
@@ -224,11 +224,11 @@ def _with_current_token(token: Callable[[], str], request: httpx2.Request) -> ht
     return request
 
 
-async def _unwind(chunks: AsyncIterator[bytes]) -> None:
+async def _unwind(events: AsyncIterator[httpx2.ServerSentEvent]) -> None:
     """Ends httpx's nested generators by cancelling a read. `aclose` would end only the first."""
     with anyio.CancelScope() as scope, suppress(httpx2.HTTPError):
         scope.cancel()
-        async for _ in chunks:
+        async for _ in events:
             pass
 
 

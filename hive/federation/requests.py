@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Annotated, Final
 
+from hive.batches import batched
 from hive.custody.signer import Entropy, Keyring, Signer
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError
 from hive.federation.cards import ORG_KEY, ROOT_KEY, Card, make_card, make_succession_card
@@ -136,7 +137,7 @@ def org_fingerprint(federation: bytes, org: Card | OrgRecord) -> str:
 
 def _fingerprint(terms: bytes) -> str:
     text = base64.b32encode(digest("hive/fingerprint", terms)[:_FINGERPRINT_BYTES]).decode().lower()
-    return "-".join(text[at : at + 4] for at in range(0, len(text), 4))
+    return "-".join(batched(text, 4))
 
 
 def is_same_fingerprint(expected: str, typed: str) -> bool:

@@ -18,6 +18,7 @@ from hive.api.calls.admission import decide, decide_expiry
 from hive.api.calls.arguments import ITEM_COUNT_MAX
 from hive.api.calls.call import Call, CallScope
 from hive.api.durability import await_durable
+from hive.batches import batched
 from hive.errors import ConfigError, NotPermitted, NotYetDurable, Refused, StateError
 from hive.federation.file import orgs_of
 from hive.memory.deltas.authoring import Draft
@@ -256,8 +257,8 @@ class Copier:
         call.require_durability("", DURABLE_WAIT_S)
         ids = self._reissues.written
         try:
-            for first in range(0, len(ids), ITEM_COUNT_MAX):
-                await await_durable(call, ids[first : first + ITEM_COUNT_MAX])
+            for batch in batched(ids, ITEM_COUNT_MAX):
+                await await_durable(call, batch)
         except NotYetDurable as error:
             error.hint = "start enough nodes that replicate the destination"
             raise

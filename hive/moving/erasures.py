@@ -17,6 +17,7 @@ import trio
 from hive.api.admin.own_entries import Missed, OwnEntries
 from hive.api.calls.admission import decide
 from hive.api.calls.drafts import forgetting
+from hive.batches import batched
 from hive.errors import StateError
 from hive.federation.file import orgs_of
 from hive.memory.deltas.authoring import Draft
@@ -156,8 +157,8 @@ class Erasures:
     async def _write(self, namespace: str, targets: Sequence[DeltaId]) -> None:
         call, forgets_of = await self._reissues.default_agent(), self._new.store.forgets_of
         targets = [id for id in targets if all(x.namespace != namespace for x in forgets_of(id))]
-        for first in range(0, len(targets), TARGET_COUNT_MAX):
-            some = tuple(targets[first : first + TARGET_COUNT_MAX])
+        for batch in batched(targets, TARGET_COUNT_MAX):
+            some = tuple(batch)
             body = ForgetBody(clocks.entropy(SALT_BYTES), some, FORGOTTEN_BEFORE_MOVE)
             await call.write(namespace, [Draft(Kind.FORGET, body)])
 

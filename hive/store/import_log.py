@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hive import system
+from hive.batches import batched
 from hive.errors import StoreError
 from hive.files import open_private, replace_file, sync_directory
 from hive.store.import_history import hash_name, marks_file, with_hashed_names
@@ -97,12 +98,9 @@ class ImportLogEntry(NamedTuple):
 
     def contents(self) -> list[str]:
         size = CONTENT_BYTES_MAX - 64
-        starts = range(0, len(self.json_text), size)
+        parts = list(batched(self.json_text, size))
         head = self.stamp.on(f"{self.clock} {self.id}")
-        return [
-            f"{head} {number} {len(starts)} {self.json_text[start : start + size]}"
-            for number, start in enumerate(starts)
-        ]
+        return [f"{head} {number} {len(parts)} {part}" for number, part in enumerate(parts)]
 
 
 def entries_in(contents: Iterable[str]) -> list[ImportLogEntry]:

@@ -8,8 +8,8 @@ that a remote stamp is merged only after its signature verified and never from m
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, NewType, overload
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any, Final, Literal, NewType, overload
 
 from hive.lazy_dataclass import dataclass
 
@@ -19,6 +19,9 @@ if TYPE_CHECKING:
 MonotonicUs = NewType("MonotonicUs", int)
 WallUs = NewType("WallUs", int)
 Hlc = NewType("Hlc", int)
+
+LAST_ISO_MS: Final = 253_402_300_799_999
+_EPOCH: Final = datetime(1970, 1, 1)
 
 SECOND_US = 1_000_000
 MILLISECOND_US = 1_000
@@ -66,11 +69,10 @@ def hlc_wall_us(stamp: Hlc) -> WallUs:
     return WallUs(hlc_wall_ms(stamp) * MILLISECOND_US)
 
 
-def iso_time(wall_ms: int) -> str:
-    """Wall milliseconds in ISO 8601, to the second; at most the end of the year 9999."""
-    return (
-        f"{datetime.fromtimestamp(min(wall_ms // 1_000, 253_402_300_799), UTC):%Y-%m-%dT%H:%M:%SZ}"
-    )
+def iso_time(wall_ms: int, timespec: Literal["seconds", "milliseconds"] = "seconds") -> str:
+    """Wall milliseconds in ISO 8601 and UTC; at most the end of the year 9999."""
+    moment = _EPOCH + timedelta(milliseconds=min(wall_ms, LAST_ISO_MS))
+    return moment.isoformat(timespec=timespec) + "Z"
 
 
 def next_hlc(newest: Hlc, wall_us: int) -> Hlc:

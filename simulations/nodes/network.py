@@ -20,6 +20,7 @@ from typing import Any, Final, cast
 import trio
 
 from hive.addresses import Address, format_address
+from hive.batches import batched
 from hive.errors import ConfigError, TransportError
 from hive.node.network.sockets import Sockets
 from hive.transport.datagrams.udp import UdpConfig
@@ -212,7 +213,7 @@ class _StreamEnd(trio.abc.Stream):
 
     def _segments(self, data: bytes) -> list[bytes]:
         size = SEGMENT_BYTES if self._network.lines else len(data) or 1
-        return [data[at : at + size] for at in range(0, len(data), size)]
+        return list(batched(data, size))
 
     def _transmit(self, chunk: bytes) -> float:
         """Returns how long the chunk waits for the lines."""

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
+from hive.batches import batched
 from hive.errors import StateError
 from hive.wire.clock import SECOND_US
 
@@ -235,4 +236,4 @@ def _until(case: Case, inject_s: int, converge_s: int | None = None) -> Case:
 
 def _chunks(items: Sequence[T], parts: int) -> list[Sequence[T]]:
     size = -(-len(items) // parts)
-    return [items[at : at + size] for at in range(0, len(items), size)]
+    return list(batched(items, size))

@@ -1,13 +1,13 @@
 import pytest
+from httpx2 import ServerSentEvent
 
-from hive.client.event_stream import PageParser, stream_path
+from hive.client.event_stream import PageCollector, stream_path
 
 
 def test_changes_are_delivered_only_with_their_checkpoint():
-    change = b'event: change\ndata: {"id": "a"}\n\n'
-    data = change + b'id: c\nevent: checkpoint\ndata: {"cursor": "c"}\n\n' + change
-    parser = PageParser()
-    pages = [page for byte in data for page in parser.feed(bytes([byte]))]
+    change = ServerSentEvent("change", '{"id": "a"}')
+    events = [change, ServerSentEvent("checkpoint", '{"cursor": "c"}'), change]
+    pages = list(filter(None, map(PageCollector().add, events)))
     assert pages == [{"cursor": "c", "changes": [{"id": "a"}]}]
 
 

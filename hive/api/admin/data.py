@@ -16,6 +16,7 @@ from hive.api.calls.drafts import refused
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import from_base64, paced_map
 from hive.api.cut_off.recovering import may_import
+from hive.batches import batched_by_size
 from hive.errors import ConfigError, HiveError, StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.node.hosts.aliases import real_namespace
@@ -101,12 +102,7 @@ def _retired_in(call: Call, envelopes: Sequence[bytes]) -> list[str]:
 
 def _batches(envelopes: Sequence[bytes]) -> Iterator[tuple[bytes, ...]]:
     """Ingress checks a batch in one step of the event loop."""
-    first = size = 0
-    for end, envelope in enumerate(envelopes, 1):
-        size += len(envelope)
-        if size >= IMPORT_BYTES or end - first == IMPORT_COUNT or end == len(envelopes):
-            yield tuple(envelopes[first:end])
-            first, size = end, 0
+    return map(tuple, batched_by_size(envelopes, len, IMPORT_BYTES, IMPORT_COUNT))
 
 
 @operation(cost=Cost.STORE)

@@ -21,6 +21,7 @@ from hive.policy.grants import (
     Loss,
 )
 from hive.protocol.aggregates.messages import COST_RHO_MIN, END_MS, RELATION, TAG, TIME, Query
+from hive.wire.clock import iso_time
 from hive.wire.ids import DIGEST_BYTES
 
 DEFAULT_QUERY_COUNT: Final = 20
@@ -129,7 +130,7 @@ def _start(at: datetime, interval: str) -> datetime:
 
 
 def bucket_name(start_ms: int) -> str:
-    return (_EPOCH + start_ms * _MILLISECOND).isoformat(timespec="seconds").replace("+00:00", "Z")
+    return iso_time(start_ms)
 
 
 def cost_of(grant: Grant, query: Query, rho: float | None) -> Loss:

@@ -15,6 +15,7 @@ from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Claim, Warned
 from hive.api.calls.schema import ECHO_MAX, Range
 from hive.api.coordination.one_winner import require_one_orderer
+from hive.batches import batched
 from hive.errors import Conflict, QuorumNotMet
 from hive.node import clocks
 from hive.node.coordination.lost_tables import is_damaged, was_lost_recently
@@ -126,8 +127,7 @@ async def _held(call: Call, namespace: str, names: list[str]) -> list[tuple[Ince
     """The live claims among these names that the caller may end, with their holders."""
     ordering = _ordering(call, namespace)
     found = []
-    for first in range(0, len(names), READ_COUNT):
-        batch = names[first : first + READ_COUNT]
+    for batch in batched(names, READ_COUNT):
         changes = (Change(ordering.digest("claim", checked_key(name))) for name in batch)
         entries = (await ordering.ask(Verb.READ, changes)).entries
         for name, entry in zip(batch, entries, strict=True):

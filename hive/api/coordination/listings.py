@@ -12,6 +12,7 @@ from typing import Final, TypeVar
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import UNCONFIRMED_KEYS
+from hive.batches import batched
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.log import Held, State
@@ -90,7 +91,7 @@ async def confirm_keys(call: Call, versions: Iterable[Held]) -> list[tuple[Held,
             groups.setdefault((header.namespace, org), []).append((held, key))
     found = []
     for (namespace, org), group in groups.items():
-        for page in (group[at : at + PAGE_COUNT] for at in range(0, len(group), PAGE_COUNT)):
+        for page in batched(group, PAGE_COUNT):
             if table := await node.key_order.peek(namespace, [key for _, key in page], org):
                 found += [(held, key, table) for held, key in page]
             elif not any(each.startswith(UNCONFIRMED_KEYS) for each in call.warnings):
@@ -117,8 +118,7 @@ async def displaced_ids(call: Call, namespace: str, keys: Sequence[str]) -> list
     node, found, unconfirmed_count = call.node, list[DeltaId](), 0
     if len(node.access.holders.owners(namespace)) < 2 or is_adapter_namespace(namespace):
         return found
-    for first in range(0, len(keys), PAGE_COUNT):
-        page = keys[first : first + PAGE_COUNT]
+    for page in batched(keys, PAGE_COUNT):
         if not (table := (answered := await node.key_order.peek(namespace, page))):
             table = KeyTable(node, namespace)
             table.assume_lost(page)

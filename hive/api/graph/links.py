@@ -19,6 +19,7 @@ from hive.api.calls.times import time_of
 from hive.api.graph.arguments import BATCH_COUNT_MAX, Name, node_name, require_citable, write_lock
 from hive.api.lookup import current_in, life_of
 from hive.api.relocated import find_relocated, to_change
+from hive.batches import batched
 from hive.errors import ConfigError, LocalError, NotPermitted, StateError
 from hive.graph.model import Fact, checked_fact, checked_name, fact_of, format_time
 from hive.memory.deltas.authoring import Draft
@@ -166,7 +167,7 @@ async def _write(
 def _drafts(facts: Mapping[int, Fact], source: str = "") -> Sequence[Draft]:
     """The facts are given by their positions in the request."""
     entropy = clocks.entropy(SALT_BYTES * len(facts))
-    salts = (entropy[at : at + SALT_BYTES] for at in range(0, len(entropy), SALT_BYTES))
+    salts = batched(entropy, SALT_BYTES)
     return tuple(
         Draft(Kind.LINK, fact.to_body(tagged_salt(salt, source) if source else salt), item=at)
         for (at, fact), salt in zip(facts.items(), salts, strict=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from hive.batches import batched
 from hive.graph.storage.index import GraphIndex
 from hive.graph.storage.sql import ROWS_PER_STATEMENT
 from hive.memory.deltas.log import Held
@@ -139,8 +140,7 @@ class LifeReader:
     def changed(self, ids: Sequence[bytes], org: str) -> set[bytes]:
         """Those of an organisation's versions and links that are now replaced or invalidated."""
         found: set[bytes] = set()
-        for start in range(0, len(ids), ROWS_PER_STATEMENT):
-            some = ids[start : start + ROWS_PER_STATEMENT]
+        for some in batched(ids, ROWS_PER_STATEMENT):
             among = ",".join(f"?{number}" for number in range(2, len(some) + 2))
             sql = f"""SELECT id FROM versions WHERE id IN ({among}) AND replaced_hlc
                 UNION SELECT target FROM invalidations WHERE target IN ({among}) AND org = ?1"""

@@ -20,6 +20,7 @@ from functools import cached_property
 from itertools import islice
 from typing import Any, Final, Literal, NamedTuple, TypeVar
 
+from hive.batches import batched
 from hive.graph.life_cycle.lives import LifeReader, SweptLifeReader
 from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
 from hive.graph.model import Edge, Hop, Intervals, Link, Origin, Scope
@@ -329,8 +330,7 @@ class View:
             WHERE {_IN_ROWS} AND {self._in_scope("l")} AND {self._holds}"""
         rows = sorted({hop.row for hop in hops})
         links = {}
-        for start in range(0, len(rows), PAUSE_STEP_COUNT):
-            batch = rows[start : start + PAUSE_STEP_COUNT]
+        for batch in batched(rows, PAUSE_STEP_COUNT):
             found = self._index.db.execute(sql, self._values | {"rows": json.dumps(batch)})
             links.update({link.id: link for link in self._as_links(found)})
             self.note_work(len(batch))

@@ -19,6 +19,7 @@ from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from typing import Any, Final, NamedTuple, TypeVar
 
+from hive.batches import batched
 from hive.graph.marks import CONTRADICTS, MarkKind, in_turns, stance_of
 from hive.graph.model import Direction, Edge, Hop, Intervals
 from hive.graph.query.entities import Entities
@@ -401,8 +402,7 @@ class Graph:
         """A stable sort in short runs. One long sort would hold the GIL and the index."""
         if len(items) <= SORT_COUNT:
             return sorted(items, key=key)
-        starts = range(0, len(items), SORT_COUNT)
-        runs = [sorted(items[start : start + SORT_COUNT], key=key) for start in starts]
+        runs = [sorted(run, key=key) for run in batched(items, SORT_COUNT)]
         merged = []
         for item in heapq.merge(*runs, key=key):
             self.view.note_work()

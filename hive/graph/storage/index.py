@@ -27,6 +27,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from weakref import WeakSet, WeakValueDictionary
 
+from hive.batches import batched
 from hive.files import followed, sync_directory, sync_file
 from hive.graph.marks import (
     LANES_PER_ORG,
@@ -486,8 +487,7 @@ class GraphIndex:
         """Deletes the statements of these store rows, overwrites them and empties the journal."""
         deleted = 0
         with self.transaction():
-            for start in range(0, len(rows), ROWS_PER_STATEMENT):
-                some = rows[start : start + ROWS_PER_STATEMENT]
+            for some in batched(rows, ROWS_PER_STATEMENT):
                 deleted += self._delete(some)
             self.expiries.erase(rows)  # these hold no text, so they need no scrub
             if deleted:
@@ -661,8 +661,8 @@ class GraphIndex:
         spaces = ",".join(str(self.spaces[x]) for x in namespaces or () if x in self.spaces)
         within = "" if namespaces is None else f"AND space IN ({spaces})"
         found: dict[bytes, None] = {}
-        for start in range(0, len(ids), ROWS_PER_STATEMENT):
-            targets = [id.hex() for id in ids[start : start + ROWS_PER_STATEMENT]]
+        for batch in batched(ids, ROWS_PER_STATEMENT):
+            targets = [id.hex() for id in batch]
             sql = f"""SELECT DISTINCT id FROM marks WHERE target IN {placeholders(targets)}
                 {within} LIMIT ?"""
             found |= {id: None for (id,) in self.db.execute(sql, (*targets, count))}

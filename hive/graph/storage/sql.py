@@ -7,6 +7,8 @@ from collections.abc import Iterable, Sequence
 from itertools import chain
 from typing import Any, Final
 
+from hive.batches import batched
+
 ROWS_PER_STATEMENT: Final = 512
 """`executemany` would reacquire the interpreter lock for every row, which is slow under load."""
 
@@ -29,7 +31,6 @@ def select_in(db: sqlite3.Connection, sql: str, values: Iterable[Any]) -> list[A
     """The rows of a query for a column `IN {}`."""
     ordered = sorted(values)
     rows = []
-    for start in range(0, len(ordered), ROWS_PER_STATEMENT):
-        some = ordered[start : start + ROWS_PER_STATEMENT]
+    for some in batched(ordered, ROWS_PER_STATEMENT):
         rows += db.execute(sql.format(placeholders(some)), some).fetchall()
     return rows

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple, cast
 
+from hive.batches import batched
 from hive.errors import MalformedFrame
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Delta, Kind
@@ -88,8 +89,7 @@ class Proof(NamedTuple):
 
     def as_targets(self) -> list[DeltaId]:
         joined = b"".join((ANCHOR, *self))
-        starts = range(0, len(joined), DIGEST_BYTES)
-        return [DeltaId(joined[start : start + DIGEST_BYTES]) for start in starts]
+        return [DeltaId(part) for part in batched(joined, DIGEST_BYTES)]
 
     def holds(self, trust: TrustState, federation: bytes, successor: bytes) -> bool:
         """Whether the former organisation was retired, and has passed its authority on."""

@@ -13,6 +13,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from hive.batches import batched
 from hive.wire.ids import DIGEST_BYTES, DeltaId
 
 TASK_LABEL: Final = b"hive/task\0"
@@ -22,7 +23,7 @@ _PART_BYTES: Final = DIGEST_BYTES - len(TASK_LABEL)
 
 def task_markers(name: str) -> tuple[DeltaId, ...]:
     """One to three markers that spell a name matching `TASK_NAME`."""
-    parts = (name[at : at + _PART_BYTES] for at in range(0, len(name), _PART_BYTES))
+    parts = batched(name, _PART_BYTES)
     return tuple(DeltaId(TASK_LABEL + part.encode().ljust(_PART_BYTES, b"\0")) for part in parts)
 
 

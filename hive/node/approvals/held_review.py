@@ -37,6 +37,7 @@ from typing import Final, Protocol
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError, NotPermitted
 from hive.graph.marks import stance_of
 from hive.memory.deltas.authoring import Draft, OnConflict
@@ -351,8 +352,7 @@ class HeldReview:
             raise NotPermitted("the requesting agent may not forget them")
         drafts = [
             Draft(Kind.FORGET, replace(like, salt=clocks.entropy(SALT_BYTES), targets=some))
-            for at in range(0, len(ids), TARGET_COUNT_MAX)
-            for some in [tuple(ids[at : at + TARGET_COUNT_MAX])]
+            for some in batched(tuple(ids), TARGET_COUNT_MAX)
         ]
         return await request_approval(node, agent, first.namespace, drafts, "")
 

@@ -20,6 +20,7 @@ from typing import Final
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError, QuorumNotMet, StateError, StoreError
 from hive.graph.storage.index import GraphIndex
 from hive.lazy_dataclass import dataclass
@@ -397,8 +398,8 @@ class KeyOrder(StoreFollower):
             state.sweeps_from_s = trio.current_time() + len(ids) / SWEPT_PER_S
 
     async def _check_all(self, state: _Prefix, ids: Sequence[bytes]) -> None:
-        for at in range(0, len(ids), PAGE_COUNT):
-            await self._check_memories(state, ids[at : at + PAGE_COUNT])
+        for batch in batched(ids, PAGE_COUNT):
+            await self._check_memories(state, batch)
 
     async def _check_memories(
         self, state: _Prefix, ids: Sequence[bytes], *, is_estimate: bool = False

@@ -18,6 +18,7 @@ from typing import Final, NamedTuple, TypeAlias, cast
 
 import trio
 
+from hive.batches import batched
 from hive.custody.file import StoredKey
 from hive.custody.signer import HeldKey
 from hive.errors import ConfigError, HiveError, StateError, StoreError
@@ -332,9 +333,9 @@ class Agents:
             if not all(new.key or new.is_shared for new in wanted):
                 await self.ensure_seed()
             made: list[Signed[AgentRecord]] = []
-            for start in range(0, len(wanted), COMMIT_COUNT):
+            for batch in batched(wanted, COMMIT_COUNT):
                 try:
-                    made += await self._create(wanted[start : start + COMMIT_COUNT])
+                    made += await self._create(batch)
                 except HiveError as error:
                     if not made:
                         raise

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final
 
+from hive.batches import batched
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
 from hive.node.issuer.messages import (
     FOREIGN_RECORD,
@@ -53,8 +54,8 @@ async def upload_pages(
     """Sends the pages of a seal. Raises `TransportError` unless the server takes all of them."""
     send = send or partial(exchange, proxy=proxy)
     uploads = [PageUpload(tuple(records), ())] if records else []
-    for first in range(0, len(pages), UPLOAD_PAGE_COUNT):
-        uploads.append(PageUpload((), tuple(pages[first : first + UPLOAD_PAGE_COUNT])))
+    for batch in batched(pages, UPLOAD_PAGE_COUNT):
+        uploads.append(PageUpload((), tuple(batch)))
     for upload in uploads:
         untrusted = await send(address, upload.to_body())
         if untrusted != PagesTaken(len(upload.pages)).to_body():

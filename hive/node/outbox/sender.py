@@ -13,6 +13,7 @@ from typing import Final, Protocol
 
 import trio
 
+from hive.batches import batched
 from hive.errors import (
     ConfigError,
     DeltaTooLarge,
@@ -319,8 +320,7 @@ class OutboxSender:
                 ids.append(delta.id)
         return [
             Draft(Kind.FORGET, replace(body, salt=clocks.entropy(SALT_BYTES), targets=some))
-            for at in range(0, len(ids), TARGET_COUNT_MAX)
-            for some in [tuple(ids[at : at + TARGET_COUNT_MAX])]
+            for some in batched(tuple(ids), TARGET_COUNT_MAX)
         ]
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 from typing import Final, NamedTuple
 
+from hive.batches import batched
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.pool import claims
 from hive.node.pool.host import PoolHost
@@ -38,7 +39,7 @@ def record_founder(table: PoolTable, term: Term, node: Inception, store: StoreRe
 def primaries(table: PoolTable) -> list[Inception]:
     """The most recent ones first, including those that have left the pool."""
     value = table.get(_PRIMARIES)
-    return [Inception(value[at : at + DIGEST_BYTES]) for at in range(0, len(value), DIGEST_BYTES)]
+    return [Inception(part) for part in batched(value, DIGEST_BYTES)]
 
 
 def record_primary(table: PoolTable, term: Term, node: Inception) -> None:

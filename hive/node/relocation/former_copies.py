@@ -10,6 +10,7 @@ from typing import Final
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError
 from hive.memory.deltas.bodies import TARGET_COUNT_MAX
 from hive.memory.deltas.delta import PERMANENT_KINDS
@@ -100,8 +101,8 @@ class FormerCopies:
                 ):
                     targets.update(dict.fromkeys(old.delta.id for old in versions))
             ids = list(targets)
-            for first in range(0, len(ids), _PAGE_COUNT):
-                page = [*proof.as_targets(), *ids[first : first + _PAGE_COUNT]]
+            for batch in batched(ids, _PAGE_COUNT):
+                page = [*proof.as_targets(), *batch]
                 await write_marker(node, head.namespace, page, REASON)
 
     def _if_by(self, head: Head, org: bytes) -> Head | None:

@@ -22,6 +22,7 @@ from typing import Final
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
@@ -431,9 +432,9 @@ class Relocator:
         entries.sort(key=planning.writing_order)
         failures: dict[bytes, HiveError] = {}
         done: set[bytes] = set()
-        for first in range(0, len(entries), PAGE_COUNT):
+        for batch in batched(entries, PAGE_COUNT):
             async with self._node.editing:
-                await self._review_page(entries[first : first + PAGE_COUNT], done, failures)
+                await self._review_page(batch, done, failures)
         if wanted:
             self._hidden = self._state.hidden_groups()
         if failure := next(iter(failures.values()), None):

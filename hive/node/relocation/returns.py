@@ -19,6 +19,7 @@ from typing import Final
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError
 from hive.memory.deltas.bodies import TARGET_COUNT_MAX
 from hive.memory.deltas.delta import Kind
@@ -133,8 +134,7 @@ class Returns:
         try:
             for head in heads:
                 targets = await self._unmarked(finder, head)
-                for first in range(0, len(targets), 2 * _PAIR_COUNT_MAX):
-                    page = targets[first : first + 2 * _PAIR_COUNT_MAX]
+                for page in batched(targets, 2 * _PAIR_COUNT_MAX):
                     await write_marker(node, head.namespace, [ANCHOR, *page], REASON)
             self._published_for = heads, shared
         except HiveError as error:

@@ -16,6 +16,7 @@ from typing import Protocol
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError, NotPermitted
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody, InvalidateBody
@@ -226,8 +227,7 @@ class RelocationWriter:
 
     async def forget(self, targets: Sequence[Held], reason: str) -> None:
         """`targets` are in one namespace."""
-        for first in range(0, len(targets), TARGET_COUNT_MAX):
-            page = targets[first : first + TARGET_COUNT_MAX]
+        for page in batched(targets, TARGET_COUNT_MAX):
             ids = tuple(held.delta.id for held in page)
             draft = Draft(Kind.FORGET, ForgetBody(clocks.entropy(SALT_BYTES), ids, reason))
             await self._add(page[0].delta.header.namespace, draft, page)

@@ -10,6 +10,7 @@ from typing import Final
 
 import trio
 
+from hive.batches import batched
 from hive.errors import MalformedFrame, StateError
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Head
@@ -201,8 +202,8 @@ class Drain:
             for holder in [successor] if successor in own else own:
                 chains.setdefault(holder, []).append(head.chain)
         for holder, asked in chains.items():
-            for start in range(0, len(asked), PAGE_COUNT):
-                page = tuple(asked[start : start + PAGE_COUNT])
+            for batch in batched(asked, PAGE_COUNT):
+                page = tuple(batch)
                 for chain, length in zip(page, await self._ask(holder, page), strict=True):
                     lengths[chain] = max(lengths[chain], length)
         if shared := tuple(head for head in heads if not holders[head.namespace]):

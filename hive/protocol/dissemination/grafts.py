@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from hive.batches import batched
 from hive.protocol.dissemination.edges import Link, Views
 from hive.protocol.dissemination.messages import (
     DIGEST_COUNT_MAX,
@@ -62,8 +63,7 @@ class Grafts:
         if not ids and self._views.is_in_mesh(link.peer):
             return
         self._trees.hold(namespace, link, now_us)
-        for first in range(0, len(ids) or 1, DIGEST_COUNT_MAX):
-            page = ids[first : first + DIGEST_COUNT_MAX]
+        for page in list(batched(ids, DIGEST_COUNT_MAX)) or [ids]:
             self._sender.counts.grafts += len(page)
             self._sender.send_if_allowed(link, Graft(namespace, b"".join(page)))
 

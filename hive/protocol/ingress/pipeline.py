@@ -16,6 +16,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from hive.batches import batched
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Continuation, State, continuation, head_after
 from hive.memory.deltas.receipt import parse_receipt_untrusted
@@ -256,8 +257,8 @@ class IngressPipeline:
         released = [replace(arrival, was_let_in=True) for arrival in self._released]
         self._released = []
         outputs: list[Output] = []
-        for first in range(0, len(released), RELEASED_COUNT_MAX):
-            outputs += self._enqueue(released[first : first + RELEASED_COUNT_MAX], now)
+        for batch in batched(released, RELEASED_COUNT_MAX):
+            outputs += self._enqueue(batch, now)
         return outputs
 
     def _commit(self, batches: list[IngressBatch], now: Now) -> list[Output]:

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from typing import Final, NamedTuple, TypeAlias, cast
 
+from hive.batches import batched
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Head
 from hive.memory.deltas.receipt import parse_receipt_untrusted
@@ -143,8 +144,8 @@ class Truncation:
     def resume(self) -> None:
         """After a restart, begins the unfinished scans again."""
         noted = self._core.reader.meta(SCANS_META) or b""
-        for at in range(0, len(noted), DIGEST_BYTES):
-            signed = self._core.trust.signed(RecordId(noted[at : at + DIGEST_BYTES]))
+        for part in batched(noted, DIGEST_BYTES):
+            signed = self._core.trust.signed(RecordId(part))
             if signed is not None and isinstance(signed.record, RevocationRecord):
                 self._scans[signed.id] = deque([(b"", ABOVE_ALL)])
 

@@ -9,6 +9,7 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
+from hive.batches import batched
 from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.slices import Slice, Work
 from hive.protocol.ports import LINE_BYTES, StoreReader
@@ -140,10 +141,7 @@ def code(window: Window, count: int, slice: Slice, charge_work: ChargeWork) -> W
     assert window.elements is not None
     shorts = window.elements.shorts
     if not window.walks:
-        window.walks = [
-            Walk.begin(shorts[start : start + WALK_ITEMS])
-            for start in range(0, len(shorts), WALK_ITEMS)
-        ]
+        window.walks = [Walk.begin(batch) for batch in batched(shorts, WALK_ITEMS)]
     window.symbols.extend(Symbols.empty(count - len(window.symbols)))
     for walk in window.walks:
         if not charge_work(len(walk.items)):

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container
 from dataclasses import field
 
+from hive.batches import batched
 from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.bounded import SharedMap
 from hive.protocol.settings.reconciliation import ReconciliationConfig
@@ -114,4 +115,4 @@ def _without_refused(
 
 
 def _each(ids: bytes) -> list[bytes]:
-    return [ids[start : start + DIGEST_BYTES] for start in range(0, len(ids), DIGEST_BYTES)]
+    return list(batched(ids, DIGEST_BYTES))

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from hive.batches import batched
 from hive.search.answers import alignment, topics
 from hive.search.answers.features import read_words
 
@@ -53,8 +54,7 @@ class _CacheEntry:
 def answer_scores(question: Text, pairs: Sequence[tuple[Text, Text]], language: str) -> list[float]:
     """For each earlier answer (or none) and text: the log odds that the text is the answer now."""
     scores: list[float] = []
-    for start in range(0, len(pairs), BATCH_SIZE):
-        batch = pairs[start : start + BATCH_SIZE]
+    for batch in batched(pairs, BATCH_SIZE):
         words = dict.fromkeys(chain(question, *chain(*batch)))
         number = dict(zip(words, range(1, len(words) + 1), strict=True)).__getitem__
         examples = [[list(map(number, text)) for text in (question, *pair)] for pair in batch]

@@ -28,6 +28,7 @@ from typing import Protocol
 import numpy as np
 from numpy.typing import NDArray
 
+from hive.batches import batched
 from hive.errors import ConfigError
 
 WEIGHTS_FILE = "weights/l2_supercat_256.safetensors"
@@ -156,9 +157,8 @@ class Vocabulary:
 
     def _cut(self, word: str) -> tuple[int, ...]:
         pieces: list[int] = []
-        for start in range(0, len(word), WORD_CHARACTERS_MAX):
-            part = word[start : start + WORD_CHARACTERS_MAX]
-            pieces.extend(self._merge("▁" + part if start == 0 else part))
+        for number, part in enumerate(batched(word, WORD_CHARACTERS_MAX)):
+            pieces.extend(self._merge("▁" + part if number == 0 else part))
         if len(word) <= WORD_CHARACTERS_MAX:
             if len(self._cached) >= WORDS_CACHED_MAX:
                 self._cached.clear()

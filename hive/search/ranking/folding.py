@@ -15,6 +15,7 @@ import re
 import unicodedata
 from typing import Final
 
+from hive.batches import batched
 from hive.search.backend import PRIORITY_PATH, Entry, split_source
 from hive.search.storage.catalogue import GENERIC_SOURCES
 from hive.search.text.analysis import STOP_WORDS
@@ -49,7 +50,7 @@ def subject_of(entry: Entry) -> str:
 def _normalised(text: str) -> str:
     if not text.isascii():
         # Normalising a run of combining marks takes quadratic time, so text is cut into pieces.
-        pieces = (text[at : at + 1_024] for at in range(0, len(text), 1_024))
+        pieces = batched(text, 1_024)
         text = "".join(unicodedata.normalize("NFC", each) for each in pieces).translate(_QUOTES)
     text = _EXTRA_SPACES.sub(" ", text.strip().replace("\r\n", "\n"))
     if _FULL_STOP.search(text[-2:]):

@@ -30,6 +30,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive import system
+from hive.batches import batched
 from hive.files import sync_directory
 from hive.lazy_dataclass import dataclass
 from hive.search.backend import NO_ATTRIBUTES, Attributes
@@ -633,9 +634,9 @@ def _manifest(
     elif complete_row < last_row:
         head = [FORMAT_WITH_GAPS, stamp, [complete_row, last_row]]
     yield json.dumps([*head, []]).encode()[:-2]
-    for at in range(0, len(namespaces), PACK_COUNT_MAX):
-        entries = [held.manifest_entry for held in namespaces[at : at + PACK_COUNT_MAX]]
-        yield (b", " if at else b"") + json.dumps(entries).encode()[1:-1]
+    for number, batch in enumerate(batched(namespaces, PACK_COUNT_MAX)):
+        entries = [held.manifest_entry for held in batch]
+        yield (b", " if number else b"") + json.dumps(entries).encode()[1:-1]
     yield b"]]"
 
 

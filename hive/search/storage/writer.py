@@ -14,6 +14,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final, TypeAlias
 
+from hive.batches import batched
 from hive.search.storage.columns import EncodedColumns
 from hive.search.storage.hnsw import VectorsConfig
 from hive.search.storage.namespace import Namespace, SavedFiles
@@ -57,8 +58,8 @@ class Writer:
         alone = dict.fromkeys(changed)
         if len(small) >= PACK_COUNT_MIN:
             # In this thread only: packing needs the GIL, and more threads would starve the others.
-            for at in range(0, len(small), PACK_COUNT_MAX):
-                for held in self._save_pack(small[at : at + PACK_COUNT_MAX]):
+            for batch in batched(small, PACK_COUNT_MAX):
+                for held in self._save_pack(batch):
                     del alone[held]
         for held in [held for held in alone if isinstance(held.stored, SegmentedColumns)]:
             self._save_alone(held)  # one at a time, because a merge takes much memory

@@ -11,6 +11,7 @@ import trio
 from hypercorn.events import Event, RawData, Updated
 from hypercorn.trio.tcp_server import TCPServer
 
+from hive.batches import batched
 from hive.server.hangup import has_hung_up, is_readable, silence_s
 from hive.server.http.direct import RECEIVE_BYTES, DirectServer
 
@@ -22,7 +23,6 @@ PENDING_S: Final = 5
 """While others wait to be accepted, a client has `SILENT_S` to send a request's head or to begin
 TLS, and `PENDING_S` to show a valid token."""
 _TLS_HANDSHAKE: Final = b"\x16"
-_PRIVATE_METHODS: Final = ("_read_data", "_close", "_initiate_server_close")
 
 
 class Connection(trio.abc.HalfCloseableStream):
@@ -74,9 +74,9 @@ class Connection(trio.abc.HalfCloseableStream):
         with suppress(OSError):  # saves a timer and a task switch if the socket has room
             view = view[os.write(self.socket.fileno(), view[:CHUNK_BYTES]) :]
         try:
-            for first in range(0, len(view), CHUNK_BYTES):
+            for part in batched(view, CHUNK_BYTES):
                 with trio.fail_after(SEND_S):
-                    await self._stream.send_all(view[first : first + CHUNK_BYTES])
+                    await self._stream.send_all(part)
         except (trio.TooSlowError, trio.BrokenResourceError) as error:
             self.abort()
             raise trio.BrokenResourceError from error
@@ -173,13 +173,6 @@ class HttpServer(TCPServer):
                 await self.context.terminated.wait()
             with trio.CancelScope(shield=True):
                 await self._initiate_server_close()
-
-
-def server_class() -> type[TCPServer]:
-    """`HttpServer`, or hypercorn's own slower class if it lacks the private members used above."""
-    has_methods = all(hasattr(TCPServer, name) for name in _PRIVATE_METHODS)
-    has_task_group = "_task_group" in TCPServer.run.__code__.co_names
-    return HttpServer if has_methods and has_task_group else TCPServer
 
 
 def _is_head_before_body(data: bytes) -> bool:

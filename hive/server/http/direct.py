@@ -7,7 +7,7 @@ hypercorn takes over the connection with every unread byte.
 
 These requests pass the guard, but not FastAPI. Without this path, a recall costs the nodes 1.54
 times the CPU time and a local write 1.20 times (1,000 calls each, on federations that ran side by
-side). If hypercorn lacks the private methods that this needs, it serves every request.
+side). It uses private methods of hypercorn, whose version is therefore pinned.
 """
 
 from __future__ import annotations

@@ -31,7 +31,7 @@ from hive.paths import read_path
 from hive.server.control import BACKLOG_COUNT, LAST_ANSWERS_S
 from hive.server.hangup import drop_unreachable_clients
 from hive.server.http.app import open_app
-from hive.server.http.connection import Connection, server_class
+from hive.server.http.connection import Connection, HttpServer
 from hive.server.pending import PendingClients
 from hive.trust.identity.tls import pem_validity_ms
 
@@ -137,7 +137,7 @@ class _Server:
             stream = trio.SSLStream(stream, self._tls, server_side=True, https_compatible=True)
         try:
             with connection.scope:
-                await server_class()(app, self._config, self._context, state, stream).run()
+                await HttpServer(app, self._config, self._context, state, stream).run()
         except Exception as error:  # noqa: BLE001 (hypercorn raises on some malformed requests)
             self._log.write("warning", "http_connection_failed", reason=type(error).__name__)
         finally:

@@ -14,11 +14,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from hive.memory.namespaces import prefixes_of
 from hive.server.mcp.excerpts import Result, by_organisation, excerpt, shortened
+from hive.wire.clock import iso_time
 
 ID_DIGITS: Final = 10
 """An id is ambiguous about once in 10^6 lookups on a node with 10^6 deltas."""
@@ -30,8 +30,6 @@ NOTE_COUNT: Final = 3
 """Disputes, confirmations and the like that are shown for one memory; the rest are counted."""
 
 _FULL_ID: Final = re.compile("[0-9a-f]{64}")
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_LAST_MS: Final = 253_402_300_799_999
 
 
 def short_id(name: str) -> str:
@@ -39,12 +37,9 @@ def short_id(name: str) -> str:
     return name[:ID_DIGITS] if _FULL_ID.fullmatch(name) else name
 
 
-def iso_time(at_ms: int | None) -> str | None:
+def short_time(at_ms: int | None) -> str | None:
     """ISO 8601 in UTC, as a date at midnight; None for an open bound."""
-    if not at_ms:
-        return None
-    moment = _EPOCH + timedelta(milliseconds=min(at_ms, _LAST_MS))
-    return f"{moment:%Y-%m-%dT%H:%M:%SZ}".removesuffix("T00:00:00Z")
+    return iso_time(at_ms).removesuffix("T00:00:00Z") if at_ms else None
 
 
 def present(fields: Mapping[str, Any]) -> Result:
@@ -113,14 +108,14 @@ class LeanView:
                 "title": item["title"],
                 "text": item["text"],
                 **self._signed(item),
-                "date": (iso_time(item["created_at_ms"]) or "")[:10],
+                "date": (short_time(item["created_at_ms"]) or "")[:10],
                 "namespace": item["namespace"],
                 **{name: item.get(name) for name in ("key", "kind", "tags", "source", "metadata")},
                 "priority": item["priority"] or None,
                 "confidence": item["confidence"],
-                "valid_from": iso_time(item["valid_from_ms"]),
-                "valid_until": iso_time(end_ms),
-                "expires": iso_time(item.get("expires_at_ms")),
+                "valid_from": short_time(item["valid_from_ms"]),
+                "valid_until": short_time(end_ms),
+                "expires": short_time(item.get("expires_at_ms")),
                 "match": "weak" if item.get("match") == "weak" else None,
                 "state": None if state == "current" else state,
                 "state_reason": excerpt(item.get("state_reason") or "", NOTE_LENGTH),
@@ -154,7 +149,7 @@ class LeanView:
             present({"id": short_id(each["id"]), **self._signed(each)})
             for each in list(duplicates.values())[::-1][:NOTE_COUNT]
         ]
-        found["last_stated"] = iso_time(item.get("last_stated_ms", 0))
+        found["last_stated"] = short_time(item.get("last_stated_ms", 0))
         found["copy_count"] = item.get("copy_count") or None
         found["corroboration"] = count if (count := item.get("corroboration", 1)) > 1 else None
         return found

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from hive.batches import batched
 from hive.errors import MalformedFrame
 from hive.transport.datagrams.config import PAGE_COUNT_MAX
 from hive.transport.datagrams.packets import CHUNK_BYTES_MAX
@@ -16,9 +17,7 @@ _RECORD_BYTES_MAX: Final = 16_384
 def cut(records: Sequence[bytes]) -> tuple[bytes, ...]:
     """The pages of a chain of records, leaf first."""
     bundle = encode(tuple(records))
-    return tuple(
-        bundle[start : start + CHUNK_BYTES_MAX] for start in range(0, len(bundle), CHUNK_BYTES_MAX)
-    )
+    return tuple(batched(bundle, CHUNK_BYTES_MAX))
 
 
 class Fetch:

@@ -16,6 +16,7 @@ import hashlib
 import re
 from typing import Final
 
+from hive.batches import batched
 from hive.errors import MalformedFrame
 
 LINE_CHARACTERS: Final = 64
@@ -33,7 +34,7 @@ _RESEND: Final = "ask the sender to resend the whole file, as an attachment if e
 def armour(title: str, payload: bytes) -> bytes:
     """The payload as text; `title` is upper-case words."""
     text = base64.b64encode(payload).decode("ascii")
-    lines = [text[at : at + LINE_CHARACTERS] for at in range(0, len(text), LINE_CHARACTERS)]
+    lines = list(batched(text, LINE_CHARACTERS))
     header = f"bytes {len(payload)} check {_check(title, payload)}"
     framed = [f"-----BEGIN {title}-----", header, *lines, f"-----END {title}-----", ""]
     return "\n".join(framed).encode("ascii")

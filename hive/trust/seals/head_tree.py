@@ -21,6 +21,7 @@ from collections.abc import Iterable
 from itertools import pairwise
 from typing import Annotated, Final
 
+from hive.batches import batched
 from hive.lazy_dataclass import dataclass
 from hive.trust.records import HEAD_COUNT_MAX, SealEntry
 from hive.wire import merkle
@@ -119,8 +120,7 @@ def build_tree(entries: Iterable[SealEntry]) -> tuple[HeadRoot, tuple[HeadPage, 
     ordered = sorted(entries, key=lambda entry: entry.chain)
     if any(left.chain == right.chain for left, right in pairwise(ordered)):
         raise ValueError("a chain appears twice among the heads")
-    starts = range(0, len(ordered), PAGE_ENTRY_COUNT)
-    groups = [tuple(ordered[start : start + PAGE_ENTRY_COUNT]) for start in starts]
+    groups = list(batched(tuple(ordered), PAGE_ENTRY_COUNT))
     paths: list[list[PathStep]] = [[] for _ in groups]
     level = [(seal_root(group), [number]) for number, group in enumerate(groups)]
     while len(level) > 1:

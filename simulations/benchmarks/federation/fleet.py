@@ -56,6 +56,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
+from hive.batches import batched
 from hive.errors import ConfigError, StateError
 from hive.node import clocks
 from hive.testbed.federation import COMMONS, ORGS, Federation, enable_governance, placement
@@ -281,8 +282,7 @@ class _Run:
         callers = self._callers.active + self._callers.warm_up + self._callers.baseline
         wanted = {name for _, name in map(self._place, callers)}
         stage_size = load.BATCH_COUNT * self._sizes.node_count
-        for first in range(0, len(numbers), stage_size):
-            part = numbers[first : first + stage_size]
+        for part in batched(numbers, stage_size):
             self._stage("issue", f"issue {part.stop:,}", partial(self._issue_part, part, wanted))
 
     def _issue_part(self, numbers: range, wanted: set[str]) -> None:

@@ -16,6 +16,7 @@ from pathlib import Path
 from time import sleep, thread_time
 from typing import Final
 
+from hive.batches import batched
 from hive.client.client import Client, connect
 from hive.errors import NotFound, StateError
 from hive.node import clocks
@@ -187,10 +188,9 @@ def _revocation(realm: BenchFederation, subject: Inception, seal: list[SealEntry
         seal=seal,
     )
     record, pages = paged(draft)
-    starts = range(0, len(pages), BATCH_PAGE_COUNT)
     return [
         Records((sign_record(record, key("org")).to_bytes(),)).to_body(),
-        *(HeadPageBatch(pages[at : at + BATCH_PAGE_COUNT]).to_body() for at in starts),
+        *(HeadPageBatch(batch).to_body() for batch in batched(pages, BATCH_PAGE_COUNT)),
     ]
 
 

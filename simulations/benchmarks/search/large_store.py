@@ -14,6 +14,7 @@ from pathlib import Path
 from statistics import fmean, median
 from typing import Any, Final, NamedTuple
 
+from hive.batches import batched
 from hive.client.client import Client
 from hive.errors import ConfigError
 from hive.node import clocks
@@ -325,7 +326,7 @@ def _in_turns(
     callers: Mapping[str, Mapping[str, Turn]], call: str, questions: Sequence[Question]
 ) -> dict[str, Figures]:
     """The first turn is a warm-up. Only the recalls and `context` get all questions."""
-    turns = [questions[at : at + TURN_COUNT] for at in range(0, len(questions), TURN_COUNT)]
+    turns = list(batched(questions, TURN_COUNT))
     if call not in (*RECALLS, "context"):
         turns = [turns[0][:1], *([question] for question in turns[1])]
     costs: dict[str, list[Cost]] = {name: [] for name, calls in callers.items() if call in calls}

@@ -36,6 +36,7 @@ from typing import Any, Final
 import numpy as np
 
 from hive import Client, connect, initialise
+from hive.batches import batched
 from hive.errors import ConfigError, HiveError
 from hive.files import replace_file
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
@@ -342,9 +343,9 @@ class _Bench:
     ) -> dict[str, dict[str, float]]:
         """The mean CPU milliseconds of each program's calls."""
         totals = {name: dict.fromkeys(TEXT_ARGUMENTS, 0.0) for name in compared}
-        for first in range(0, len(texts), CALLS_PER_TURN):
+        for batch in batched(texts, CALLS_PER_TURN):
             for name, program in compared.items():
-                used_s = _turn(self._home.path, program, texts[first : first + CALLS_PER_TURN])
+                used_s = _turn(self._home.path, program, batch)
                 for call, call_s in used_s.items():
                     totals[name][call] += 1_000 * call_s / len(texts)
         return totals

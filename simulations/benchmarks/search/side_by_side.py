@@ -11,6 +11,7 @@ from pathlib import Path
 from statistics import fmean, median
 from typing import Final, TypeAlias
 
+from hive.batches import batched
 from hive.client.client import Client, connect
 from hive.errors import ConfigError
 from hive.node.home import initialise
@@ -168,9 +169,9 @@ def _add(system: _System, texts: Sequence[Text]) -> None:
 
 
 def _fill(systems: Mapping[str, _System], texts: Sequence[Text], warm_up: Sequence[str]) -> None:
-    for first in range(0, len(texts), BATCH_COUNT):
+    for batch in batched(texts, BATCH_COUNT):
         for system in systems.values():
-            _add(system, texts[first : first + BATCH_COUNT])
+            _add(system, batch)
     for system in systems.values():
         system.update_indexes()
     _in_turns(systems, warm_up)

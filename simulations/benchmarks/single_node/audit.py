@@ -16,6 +16,7 @@ from pathlib import Path
 from statistics import median
 from typing import Final
 
+from hive.batches import batched
 from hive.errors import StateError
 from hive.node.home import initialise
 
@@ -97,8 +98,8 @@ def measure(
 
 def _fill(node: ServingNode, namespace: str, texts: list[str], client_count: int) -> list[str]:
     """Writes the memories, and returns the tokens of agents that may read only these."""
-    for first in range(0, len(texts), BATCH_COUNT):
-        items = [{"text": text} for text in texts[first : first + BATCH_COUNT]]
+    for batch in batched(texts, BATCH_COUNT):
+        items = [{"text": text} for text in batch]
         node.client.call("remember_many", items=items, namespace=namespace)
     rights = [{"prefix": namespace, "actions": ["recall"]}]
     names = [f"{namespace.rpartition('/')[2]}-{n}" for n in range(client_count)]

@@ -66,6 +66,7 @@ from pathlib import Path
 from statistics import median
 from typing import Final, Literal
 
+from hive.batches import batched
 from hive.errors import ConfigError
 
 from ..federation import replication, write_cost
@@ -332,8 +333,7 @@ def median_samples(
 ) -> dict[str, Sample]:
     """Makes one call for each text to each node, and returns the medians."""
     samples = defaultdict[str, list[Sample]](list)
-    for first in range(0, len(texts), TURN_COUNT):
-        turn = texts[first : first + TURN_COUNT]
+    for turn in batched(texts, TURN_COUNT):
         for name, node in nodes.items():
             samples[name] += [node.timed(call, text) for text in turn]
             node.client.recall(turn[0])  # no indexing is left to disturb the next turn

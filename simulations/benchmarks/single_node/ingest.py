@@ -24,6 +24,7 @@ from statistics import median
 from time import perf_counter, process_time
 from typing import Any, Final
 
+from hive.batches import batched
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.joined import Joined, join
 from hive.memory.proofs.fork import fork_proof
@@ -203,7 +204,7 @@ def _arrive(
     """Measures deltas that ingress refuses, all for the given reason."""
     arrivals = [Arrival(envelope, SENDER) for envelope in envelopes]
     together = TOGETHER * len(envelopes) // count or 1
-    flights = [arrivals[at : at + together] for at in range(0, len(arrivals), together)]
+    flights = list(batched(arrivals, together))
     intake = station.peer.ingress
     outputs: list[list[Output]] = []
 

@@ -24,6 +24,7 @@ from pathlib import Path
 from statistics import median
 from typing import IO, Any, Final
 
+from hive.batches import batched
 from hive.client.client import connect
 from hive.errors import StateError
 from hive.node.home import initialise
@@ -108,8 +109,8 @@ def _interfaces(
         raise StateError("the benchmark's node did not start")
     url = output.readline().split()[-1].decode().removesuffix("/mcp")
     operator = stack.enter_context(connect(home))
-    for first in range(0, len(texts), BATCH_COUNT):
-        operator.remember_many([{"text": text} for text in texts[first : first + BATCH_COUNT]])
+    for batch in batched(texts, BATCH_COUNT):
+        operator.remember_many([{"text": text} for text in batch])
     operator.recall(texts[0])
     token = operator.call("token_create")["token"]
     bridge, requests, responses = stack.enter_context(_process(home, "mcp"))

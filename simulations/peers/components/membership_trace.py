@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from hive.batches import batched
 from hive.errors import ConfigError
 from hive.protocol.machine import Received, Send, Sign, Ticked, Verify
 from hive.protocol.membership.cell import scope_of
@@ -375,9 +376,7 @@ def topology_of(config: SettledConfig) -> Topology:
 
 def words_of(octets: bytes) -> list[int]:
     """The bytes as signed integers of 64 bits."""
-    return [
-        int.from_bytes(octets[at : at + 8], "big", signed=True) for at in range(0, len(octets), 8)
-    ]
+    return [int.from_bytes(part, "big", signed=True) for part in batched(octets, 8)]
 
 
 def _settled(one: Introduction) -> Member:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from hive.batches import batched
 from hive.protocol.certified_log.application import Application, Applied, Validation
 from hive.protocol.certified_log.entries import Command
 
@@ -33,7 +34,7 @@ class Counter(Application):
         return b"".join(self.tokens)
 
     def restore(self, state: bytes) -> None:
-        self.tokens = [state[at : at + TOKEN_BYTES] for at in range(0, len(state), TOKEN_BYTES)]
+        self.tokens = list(batched(state, TOKEN_BYTES))
 
 
 @dataclass(slots=True)

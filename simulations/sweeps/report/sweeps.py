@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from hive.batches import batched
+
 from ...engine.runs.figures import Figure, figures_in
 from ...engine.runs.rows import Results
 from ..by_setting import COLUMNS, measurement_tables, records_of
@@ -70,14 +72,14 @@ def _charts(grid: Sequence[Group]) -> Iterator[Chart]:
         if figure.key not in PLOTTED:
             continue
         series = [_series(figure, name, lines[name], colour) for colour, name in enumerate(lines)]
-        for first in range(0, len(series), len(COLOURS)):
+        for batch in batched(series, len(COLOURS)):
             yield Chart(
                 title=f"{grid[0].scenario}: {figure.heading}",
                 x_label=x_key,
                 y_label="mean over seeds, with 95% interval"
                 if any(s.band for s in series)
                 else "one seed",
-                series=series[first : first + len(COLOURS)],
+                series=batch,
                 categories=categories,
             )
 

@@ -43,17 +43,6 @@ def test_pipelined_requests_are_answered_in_order_when_hypercorn_takes_over(serv
     assert direct_paths == ["/v1/remember", "/v1/unknown"]
 
 
-def test_hypercorn_serves_every_request_if_it_lacks_a_private_method(
-    served, direct_paths, monkeypatch
-):
-    monkeypatch.setattr("hive.server.http.connection._PRIVATE_METHODS", ("_renamed",))
-    with served.raw(served.head("remember", len(BODY)) + BODY) as connection:
-        assert status_on(connection) == 200
-        connection.sendall(served.head("recall", len(BODY)) + BODY)
-        assert status_on(connection) == 200
-    assert direct_paths == []
-
-
 def test_a_request_may_arrive_byte_by_byte_and_close_its_connection(served, direct_paths):
     with served.raw() as connection:
         for byte in with_header(served.head("recall", len(BODY)), b"Connection: close") + BODY:

@@ -25,6 +25,7 @@ from typing import ClassVar, Final, NamedTuple
 
 import trio
 
+from hive.batches import batched
 from hive.memory.deltas.authority import org_in
 from hive.memory.deltas.log import Held
 from hive.node import clocks
@@ -283,8 +284,8 @@ class IndexFollower(StoreFollower):
             if need.namespaces is not None:
                 rows = await self._erased_in(set(need.namespaces), rows)
             with turns.waiting() if len(rows) > self.erase_count else nullcontext():
-                for at in range(0, len(rows), self.erase_count):
-                    await self._step(partial(self._erase_first, rows[at : at + self.erase_count]))
+                for batch in batched(rows, self.erase_count):
+                    await self._step(partial(self._erase_first, batch))
 
     async def _blocking_erasures(self, need: Need) -> list[int]:
         """The queued erasures that the index cannot hide from this read without applying them."""

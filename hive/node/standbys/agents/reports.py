@@ -12,6 +12,7 @@ from typing import Final
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError, NotPermitted
 from hive.federation.file import current_issuers
 from hive.node.concurrency.waiting import Failures, delays_s
@@ -167,8 +168,8 @@ class AgentReports:
                 # The handshake shows a rotated key, so that the issuer asks for the new records.
                 self._session_record = self._facades.own.record
                 self._session = await self._connect(route)
-            for start in range(0, len(agents), AGENTS_PER_REPORT):
-                await self._report(self._session, agents[start : start + AGENTS_PER_REPORT])
+            for batch in batched(agents, AGENTS_PER_REPORT):
+                await self._report(self._session, batch)
         except HiveError as error:
             self._session = None
             self._log.write("debug", "agents_not_reported", reason=str(error))
