@@ -45,7 +45,7 @@ RECOVERY: Final = 7
 """The first version whose nodes help each other to recover from an operator's mistake."""
 
 NEW_FORMATS: Final = 7
-"""The version whose records and log commands are written only after `hive upgrade`."""
+"""The version from which a governance log has the current formats."""
 
 OWN_AUTHORITY: Final = 8
 """The first version in which private namespaces work without the rest of the federation."""

@@ -11,7 +11,11 @@ from pathlib import Path
 LOADED_ON_DEMAND = (
     "cryptography.x509",
     "encodings.idna",
+    "hive.cli.common.session",
+    "hive.cli.session",
     "hive.client.client",
+    "hive.client.embedded",
+    "hive.node.control",
     "hive.node.listener",
     "hive.node.retirement.service",
     "hive.protocol.aggregates.asker",
@@ -20,6 +24,7 @@ LOADED_ON_DEMAND = (
     "hive.search.index",
     "hive.search.page",
     "hive.search.ranking.page",
+    "hive.server.control",
     "hnswlib",
     "lmdb",
     "pydantic_core",
@@ -36,9 +41,7 @@ def is_working_tree():
 
 
 def preload_commands():
-    # Released paths, which every version has.
-    for name in ("cli.main", "cli.session", "client.embedded", "node.control"):
-        import_module(f"hive.{name}")
+    import_module("hive.cli.main")
     if is_working_tree():
         main = sys.modules["hive.cli.main"].main
         for name in main.list_commands(None):
