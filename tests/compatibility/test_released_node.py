@@ -3,10 +3,11 @@
 import pytest
 
 from hive import connect
-from hive.wire.version import OWN
+from hive.wire.version import OWN, UPGRADE_HINT
 from simulations.benchmarks.fixtures.homes import found_homes
 from tests.compatibility.release import (
     CURRENT,
+    RELEASE_0_11,
     RELEASE_0_12,
     Federation,
     eventually,
@@ -75,6 +76,40 @@ def test_rolling_upgrade_replicates_both_ways(release, released_federation):
         nodes.hive(node, f"invite {node}-2 -o {node}.invite")
         joined = joiner.hive(f"join {node}.invite --home {node}-2", cwd=nodes.folder)
         assert joined["org"] == node
+
+
+@pytest.mark.parametrize("release", [RELEASE_0_11], indirect=True)
+def test_an_older_node_is_refused_with_advice_and_catches_up_once_upgraded(
+    release, released_federation
+):
+    nodes = released_federation
+
+    def refusal(node):
+        with connect(nodes.home(node), opens_store=False) as client:
+            findings = client.call("doctor")["findings"]
+        return next((each for each in findings if each["code"] == "versions_apart"), None)
+
+    nodes.hive("bell", "remember 'ferry one' --namespace commons")
+    nodes.start("acme", CURRENT)
+    nodes.start("bell", release)
+    ours = eventually(lambda: refusal("acme"))
+    assert "versions 4 to 14, this node supports version 15" in ours["detail"]
+    assert UPGRADE_HINT in ours["remedy"].lower()
+    eventually(lambda: "versions_apart" in (nodes.home("bell") / "node.log").read_text())
+    theirs = nodes.hive("bell", "doctor")["findings"]
+    assert "Upgrade the older of the two nodes" in str(theirs)
+    assert nodes.hive("acme", "peers")["peers"] == []
+
+    for node, joiner in (("acme", release), ("bell", CURRENT)):
+        nodes.hive(node, f"invite {node}-2 -o {node}.invite")
+        with pytest.raises(AssertionError, match=r"no\s+protocol\s+version\s+in\s+common"):
+            joiner.hive(f"join {node}.invite --home {node}-2", cwd=nodes.folder)
+
+    nodes.stop("bell")
+    nodes.start("bell", CURRENT)
+    eventually(lambda: nodes.hive("acme", "recall ferry")["hits"])
+    assert refusal("acme") is None
+    assert CURRENT.hive("join acme.invite --home acme-2", cwd=nodes.folder)["org"] == "acme"
 
 
 @with_each_peer
