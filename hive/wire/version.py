@@ -35,27 +35,29 @@ def versions_untrusted(two: bytes) -> Versions:
     return Versions(two[0], two[1])
 
 
+# The protocols of a governance log. A stored log starts at the first, and `upgrade` commands raise
+# it. Each entry is judged by the protocol that the log had at its index.
+
 EXTENSIONS: Final = 5
-"""The first version that enforces holders and authority, and that accepts extension frames."""
+"""A log without an `upgrade` command."""
 
 AGGREGATES: Final = 6
-"""The first version with private aggregates and with upgrades of the governance log."""
+"""Policies may grant private aggregates and require custody."""
 
 RECOVERY: Final = 7
-"""The first version whose nodes help each other to recover from an operator's mistake."""
+"""Policies may audit reads and retire a namespace."""
 
 NEW_FORMATS: Final = 7
-"""The version from which a governance log has the current formats."""
+"""The log takes anchor roots and policy watermarks."""
 
 OWN_AUTHORITY: Final = 8
-"""The first version in which private namespaces work without the rest of the federation."""
+"""Policies may keep private namespaces working without the voters."""
 
 COORDINATION: Final = 8
-"""The first version with coordinated namespaces."""
+"""Policies may coordinate a namespace."""
 
 SCREENING: Final = 8
-"""The first version whose policies can refuse credentials."""
-
+"""Policies may refuse credentials."""
 
 OWN: Final = Versions(15, 15)
 """The versions that this code speaks."""
