@@ -146,7 +146,7 @@ def propose(
 def _confirm_new_log(
     session: Session, call: Callable[..., dict[str, Any]], source: str, yes: bool
 ) -> None:
-    """Without a terminal it only warns, because released scripts have no `--yes`."""
+    """Without a terminal it only warns, because the manual's scripts have no `--yes`."""
     if call("policy_diff", source=source).get("starts_log"):
         warn(_NEW_LOG)
         if not yes and session.can_ask:

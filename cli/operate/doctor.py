@@ -101,7 +101,7 @@ def _tilde_finding(home: Path) -> Finding:
 
     quoted = shlex.quote(str(home))
     return Code.HOME_IN_TILDE_FOLDER.finding(
-        cause="This home is in a folder named `~`: an earlier release did not expand its path.",
+        cause="This home is in a folder named `~`: its path was not expanded when it was created.",
         remedy=f"Stop it with `hive down --home {quoted}`, move it with `mv {quoted} NEW_PATH`, "
         "and use that path. Remove the empty folder only with `rmdir`, because a shell reads `~` "
         "as your own home folder. If git has committed the keys, rotate them.",

@@ -1,7 +1,6 @@
 """`hive status`.
 
-The text leaves out what is empty or normal; `--json` has everything. A running node of an earlier
-release reports fewer keys, so the newer ones are optional here.
+The text leaves out what is empty or normal; `--json` has everything.
 """
 
 from __future__ import annotations

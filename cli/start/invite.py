@@ -218,7 +218,7 @@ def invite(
     if kind == "node" and not (writer or standby):
         session.say("The node will join without an agent. To let it write at once, add --writer.")
         if idle := [each["prefix"] for each in allowed if "issue_agent" not in each["actions"]]:
-            session.say(  # not an error, because earlier releases documented it
+            session.say(  # not an error, because scripts pass it
                 f"warning: --allow has no effect on {', '.join(map(repr, idle))} without --writer. "
                 "It limits the agents that a node issues, not what the node stores."
             )

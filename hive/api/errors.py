@@ -41,7 +41,7 @@ _STATUS: Final[dict[type, HTTPStatus]] = {
 def to_plain(error: HiveError) -> dict[str, Any]:
     """The `error` object of the control socket."""
     fields = _fields(error)
-    if isinstance(error, errors.LineError):  # released clients expect the code `ConfigError`
+    if isinstance(error, errors.LineError):  # clients expect the code `ConfigError`
         fields["has_line"] = True
     return {"type": _COARSE.get(fields["code"], fields["code"]), "message": str(error), **fields}
 

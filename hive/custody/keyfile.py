@@ -119,7 +119,7 @@ class KeySeriesList(Record):
 
 
 def pack(entries: Sequence[KeySeries]) -> Keys | KeySeriesList:
-    """Uses `Keys` whenever it suffices, so that earlier releases can read the file."""
+    """Uses the simpler format, `Keys`, whenever it suffices."""
     plain = []
     for entry in entries:
         seeds = [key for key in entry.keys if isinstance(key, bytes)]

@@ -35,7 +35,7 @@ class ProjectInvite(Record):
     founder: _Name
     """The person whose organisation is called `home`; may be empty."""
     org_invite: Annotated[str, Text(2**17)]
-    """For a member, it only carries addresses; release 0.6 left it empty."""
+    """For a member, it only carries addresses, and may be empty."""
 
     @property
     def _inner(self) -> OrgInvite:
@@ -56,7 +56,7 @@ class ProjectInvite(Record):
         return bool(self.org_invite) and FRESHNESS_SIGNER in self._inner.assertions
 
     def for_member(self, addresses: tuple[str, ...]) -> ProjectInvite:
-        """With an inner invite that was never valid. Release 0.6 would refuse a new field."""
+        """The addresses travel in an inner invite that was never valid."""
         inner = OrgInvite(
             federation=self.federation,
             addresses=addresses,

@@ -3,7 +3,7 @@
 The reissued delta has a new id, so its signed header names the original. Its `parents` end in two
 entries for each *origin*: the original's id, then a marker with the original's signed time and
 author. Every holder can thus tell that the original was restored, apply a forget of the original to
-the reissue, and count retention from the original's date. Older nodes see two unknown parents.
+the reissue, and count retention from the original's date.
 
 There are entries for up to four originals. The marker is `hive/restored`, a zero byte, the signed
 time in 6 bytes and the first 12 bytes of the author. For an origin in another namespace

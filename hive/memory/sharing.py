@@ -139,7 +139,7 @@ _PAUSE_CAUSES: Final = {
 
 
 class Decision:
-    """What a person last chose for a project. Records of release 0.6 have neither."""
+    """What a person last chose for a project. An *undecided* stored record has neither."""
 
     SHARED: Final = "shared"
     PRIVATE: Final = "private"
@@ -216,7 +216,7 @@ class Sharing(NamedTuple):
 
     @property
     def has_decision(self) -> bool:
-        """Like `was_bound`, but false for a record of release 0.6."""
+        """Like `was_bound`, but false for an undecided record."""
         return bool(self.decision)
 
     @property
@@ -354,7 +354,7 @@ def _pause(sharing: Sharing, facts: Facts) -> State | None:
 
 
 def _chose_to_share(sharing: Sharing, facts: Facts) -> bool:
-    """A record of release 0.6 has only the time of its last binding."""
+    """An undecided record has only the time of its last binding."""
     if sharing.decision:
         return sharing.decision == Decision.SHARED
     has_stopped = sharing.left and facts.is_own(sharing.chosen(facts.personal))
@@ -527,7 +527,7 @@ def resume_copying(sharing: Sharing, namespaces: Iterable[str]) -> Sharing:
 
 
 def finish_copying(sharing: Sharing) -> Sharing:
-    """`COPIED`. Release 0.6 approved no copies, so its records wait for the next command."""
+    """`COPIED`. An undecided record approved no copies, so it waits for the next command."""
     return sharing._replace(uncopied=()) if sharing.decision else sharing
 
 

@@ -59,7 +59,7 @@ _PASSING: Final = frozenset(
 )
 """Temporary refusals, which stop once the node has synchronised with its peers."""
 _DOUBTED: Final = (
-    "its node moved with an earlier release and left it out, so it may have expired or been retired"
+    "its node moved without tombstones and left it out, so it may have expired or been retired"
 )
 
 

@@ -91,7 +91,7 @@ class Erasures:
         )
 
     def moved_without_tombstones(self) -> set[bytes]:
-        """The old identities of the nodes that moved with release 0.5 or earlier."""
+        """The old identities of the nodes whose move wrote no tombstones."""
         if not self._plan.is_following or any(
             self._is_named(Tombstone.MOVED_NODE.of(id)) for id in self._colleagues
         ):

@@ -210,7 +210,7 @@ class Home:
         return [PutMeta(PLACE_META, self.place(data)), PutMeta(BIRTH_META, self.birth_mark(data))]
 
     def is_original(self, reader: StoreReader) -> bool:
-        """Whether either stored mark fits the store's file. Earlier releases wrote only `place`."""
+        """Whether either stored mark fits the store's file. A store may have only `place`."""
         if reader.meta(PLACE_META) in (None, self.place()):
             return True
         kept = reader.meta(BIRTH_META)

@@ -125,7 +125,7 @@ class Approvals:
         return Quorum(threshold, owners)
 
     def _departed(self, proposal: Proposal) -> Party | None:
-        """Before the upgrade, older nodes apply the log too. They ignore a write's `orgs`."""
+        """Before the switch of formats, the log's rules ignore a write's `orgs`."""
         return proposal.departed if self.table.protocol >= NEW_FORMATS else None
 
     def _require_satisfiable(self, policy: Policy, prefixes: list[str], owner_count: int) -> None:
@@ -179,7 +179,7 @@ class Approvals:
             )
 
     def _periods(self, at_ms: int) -> int:
-        """The periods begun since the first policy. Before the upgrade, older nodes count one."""
+        """The periods begun since the first policy. Before the switch of formats, only one."""
         if self.table.protocol < NEW_FORMATS:
             return 1
         first_ms = min((x.proposal.at_ms for x in self.actions.values() if x.epoch), default=at_ms)

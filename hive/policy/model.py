@@ -3,7 +3,7 @@
 To add a setting, add a field to `Policy` and its reader to `document.SETTINGS`. The log stores the
 file's text, so no format changes, and `show` and `diff` pick the field up. Read it with
 `EffectivePolicy.values`, or add a property that says how it is inherited.
-List it in `NEWER_SETTINGS` too, or older nodes would skip the whole policy.
+List it in `NEWER_SETTINGS` too, because a node skips a policy that it cannot parse.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ AGENT_ACTIONS: Final = (*ACTION_NAMES.values(), "recall", AGGREGATE)
 HOLD: Final = "hold"
 """A node stores the namespace. The table decides this; Cedar rules are about agents."""
 CLIENT_CUSTODY: Final = "client"
-"""The agent keeps its key and signs for itself. Policies can name it from wire protocol 7."""
+"""The agent keeps its key and signs for itself."""
 CUSTODY_CLASSES: Final = (
     CLIENT_CUSTODY,
     "pkcs11",

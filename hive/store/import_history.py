@@ -1,8 +1,8 @@
 """The file behind an old import history: its lock, its rewriting, and how it hides names.
 
 A file's name can be personal data, and no erasure could tell which names are. So the history has
-only digests of paths and names. Releases 0.2 to 0.5 wrote them in plain text; opening the file
-replaces those lines, and an erasure pass opens it if it has any.
+only digests of paths and names. A file may still have them in plain text; opening the file replaces
+those lines, and an erasure pass opens it if it has any.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Roles that the root's holders give an organisation, as reserved assertions in its record.
 
-An assertion is approved, renewed and granted like any other right, and earlier releases carry it
-without acting on it. Naming a signer in the root would instead rotate the root's keys for every new
-member, and a charter would make a team of laptops depend on a governance log.
+An assertion is approved, renewed and granted like any other right. Naming a signer in the root
+would instead rotate the root's keys for every new member, and a charter would make a team of
+laptops depend on a governance log.
 """
 
 from __future__ import annotations

@@ -60,7 +60,7 @@ from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId
 KEY_FILE_COUNT: Final = 64
 """Agents that are issued one at a time get a key file until the keyring has this many.
 
-A small home thus stays as earlier releases know it, and half of the keyring is left for devices.
+A small home thus has a key file for each agent, and half of the keyring is left for devices.
 """
 
 

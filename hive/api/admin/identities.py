@@ -257,7 +257,7 @@ async def _seal_old_key(node: Node, name: str, key_name: str, revealed: Signer) 
 
 
 def _new_class(old: Member, revealed: Signer) -> str:
-    """The class changes only for moves to or from a device, which older issuers refuse."""
+    """The class changes only for moves to or from a device."""
     is_move = {old.custody_class, revealed.custody_class} & {PKCS11, VAULT}
     return revealed.custody_class if is_move else old.custody_class
 

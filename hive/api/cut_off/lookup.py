@@ -124,7 +124,7 @@ async def with_cut_off_relatives(call: Call, versions: Iterable[Held]) -> list[H
     """Adds the originals, reissues and earlier versions that a truncation separated from a memory.
 
     Holders erase originals, reissues and later cut-off versions by themselves, so those that the
-    caller may not name are left out. The rest are named for older nodes.
+    caller may not name are left out. The rest are named.
     """
     store, found = call.node.store, {held.delta.id: held for held in versions}
     if not (store.cut_off_ids(b"", 1) or store.restored_pairs(1)):

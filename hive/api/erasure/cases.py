@@ -53,7 +53,7 @@ class Case:
     unsearched: dict[str, list[str]] = field(default_factory=dict)
     """By action id: the namespace of a pending write that could not be searched, and a tag.
 
-    A gap in the scope is kept in the same form, so that earlier releases see an incomplete case.
+    A gap in the scope is kept in the same form, so that it too makes the case incomplete.
     """
 
     @property
@@ -137,7 +137,7 @@ async def record_case(
         for gap in (gap.without(selection.term) for gap in selection.gaps):
             kept_tag = unsearched_tag(gap.id) if gap.is_temporary else ""
             case.unsearched[gap.id] = [gap.prefix, kept_tag]
-        # Earlier releases refuse a field that they do not know, so empty ones are left out.
+        # The stored format leaves out empty maps.
         fields = {name: value for name, value in asdict(case).items() if value != {}}
         notes = CaseNotes.load(store, case.number)
         notes.note_changes(GAP, earlier_gaps, case.unsearched, now_ms)

@@ -176,11 +176,11 @@ def _uncopied_history(call: Call, copies: Copies) -> HistoryCopy | None:
 
 
 def was_copied_without_link(call: Call, held: Held) -> bool:
-    """Whether release 0.6 erased this original after copying it. If so, the caller is warned."""
+    """Whether this original was erased after an unlinked copy. If so, the caller is warned."""
     if MOVED_WITHOUT_LINK not in forget_reasons(call.node.store, held):
         return False
     warning = (
-        f"a copy of {held.delta.id.hex()[:12]} may exist, also at your partners: release 0.6 "
+        f"a copy of {held.delta.id.hex()[:12]} may exist, also at your partners: hive "
         "copied it under a new id when its project was shared. Find the copy with `hive search`, "
         "and forget that id"
     )

@@ -124,7 +124,7 @@ def replace_marks(
 ) -> list[PutMeta]:
     """Returns the writes for the store. Hold the editing lock until they are applied.
 
-    Marks are stored beside their case, in which earlier releases would refuse a new field.
+    Marks are stored beside their case, whose format admits no further field.
     """
     store = call.node.store
     call.shared.search_marks.pop(case_number, None)

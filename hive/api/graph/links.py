@@ -175,7 +175,7 @@ def _drafts(facts: Mapping[int, Fact], source: str = "") -> Sequence[Draft]:
 
 
 async def _to_invalidate(call: Call, named: Held) -> Held:
-    """The current version, so that older nodes, which apply it to its target alone, agree.
+    """The version that an invalidation names: normally the current one.
 
     The named version ends the memory too (`Life.invalidation`). It is kept if there are several
     current ones, and for a client that signs by itself, which accepts no other target.

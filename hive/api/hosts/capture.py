@@ -159,7 +159,7 @@ async def _new_messages(node: Node, own: _OwnCaptures, items: Sequence[Item]) ->
     for item in items:
         await trio.lowlevel.checkpoint()
         content = checked_content(item)
-        earlier_text = masked_words(content.text)  # as release 0.5 stored it
+        earlier_text = masked_words(content.text)  # the form that capture marks have
         text = _stored_text(content.text)
         digests = [history.digest_of(x, content.tags) for x in dict.fromkeys((text, earlier_text))]
         if digests[0] in found or capture_marks.was_erased(node.store, earlier_text, content.tags):

@@ -96,7 +96,7 @@ def _stopped_elsewhere(call: Call, project: Project) -> str:
 def _missed_binding(call: Call, project: Project) -> str:
     """Names a shared namespace of the project, if this node may lack the decision to share it.
 
-    A backup may be older than the start. And no server carries a start from release 0.7, or one in
+    A backup may be older than the start. And no server carries a start without a marker, or one in
     a namespace that it lacks.
     """
     node = call.node

@@ -56,14 +56,13 @@ class Start(NamedTuple):
 
 
 class Bookmark(NamedTuple):
-    """The content of a cursor. One of release 0.10 or earlier has no `start`."""
+    """The content of a cursor. Its short format has no `start`."""
 
     before: Position | None = None
     start: Start | None = None
 
     def to_bytes(self) -> bytes:
-        """Release 0.10 reads all bytes after the timestamp as the id to start below. So a cursor
-        with a `start` has the id minus one: with any suffix, that gives 0.10 the same page."""
+        """The timestamp and the id. With a `start`, the id is one less, and `start` follows."""
         assert self.before is not None
         hlc, id = self.before
         if self.start is None:

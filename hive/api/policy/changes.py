@@ -196,7 +196,7 @@ def _unobtainable(call: Call, new: Policy, proposal: Proposal) -> Iterator[str]:
 
 
 def _asserted(call: Call, new: Policy) -> Iterator[str]:
-    """Release 0.1 gave assertions by default, so an agent may pass a rule by accident."""
+    """An agent may have inherited all its issuer's assertions, and pass a rule by accident."""
     holders: dict[str, set[str]] = {}
     for name, signed in (
         call.node.identity.renewal.agents().items() if call.caller.is_operator else ()

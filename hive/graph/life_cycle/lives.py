@@ -114,7 +114,7 @@ class LifeReader:
     def history(self, held: Held, count: int, cursor: bytes) -> tuple[Life, list[DeltaId]]:
         """A memory and up to `count` of its versions, the current one first.
 
-        `cursor` is the last id of the page before. Earlier releases gave the number of ids left.
+        `cursor` is the last id of the page before or, in a numeric cursor, the number of ids left.
         """
         if not cursor:  # a first page is the newest versions, unless some of those are erased
             life = self.of(held, count)

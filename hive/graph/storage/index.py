@@ -7,7 +7,7 @@ position in the log is committed with the rows: after a crash the rest is indexe
 Most keys are random, so a commit writes a page for each new row. The batches of a bulk write
 therefore share one long transaction. Queries use the same connection, and see its rows at once.
 Every delta has a blinded id, so those are partitioned by row, and a write changes only the newest
-partition. The first is the table `blinded`, which also has all that earlier releases indexed.
+partition. The first is the table `blinded`, which is the only one in an unpartitioned index.
 
 The index needs no loading at startup, and queries run in a worker thread, so they do not hold up
 replication.

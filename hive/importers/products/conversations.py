@@ -15,7 +15,7 @@ class Message(NamedTuple):
     text: str
     created_at_ms: int
     raw_text: str = ""
-    """The text with its markers, as earlier releases imported it."""
+    """The text with its markers, which a store may have instead."""
 
 
 def add_conversation(

@@ -187,7 +187,7 @@ def _similar(dropped: Sequence[Item], added: Sequence[Item]) -> list[tuple[Item,
 
 
 def _completes(old: Item, new: Item) -> bool:
-    """Whether `new` only adds fields, as when an earlier release left them out of its import."""
+    """Whether `new` only adds fields, as when the stored import left them out."""
     metadata = parse_metadata(new.metadata)
     return (
         set(old.tags) <= set(new.tags)

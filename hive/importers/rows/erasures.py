@@ -12,8 +12,8 @@ Only three facts keep an entry out:
 The history shows the first, and the node looks up the others. An edit is withheld only for what its
 stored version lacks. An expired entry keeps out only an identical one.
 
-A forget before release 0.13 left no digests on the node. Its text is compared by what the history
-has: an erasure mark, and the sketch of a list.
+A stored forget may have left no digests on the node. Its text is compared by what the history has:
+an erasure mark, and the sketch of a list.
 """
 
 from __future__ import annotations

@@ -79,7 +79,7 @@ class Kind(StrEnum):
     LINKS_BESIDE_TEXTS = auto()
     """Of a memory export. `hive kg import --sync` with the same source name must not end them."""
     PASSAGES = auto()
-    """The ids of the texts that release 0.9 followed by `marks`. It is only read, for erasures."""
+    """The ids of the texts that `taken.marks` followed. It is only read, for erasures."""
     STATEMENTS = auto()
     """An agent's entities and links between memories, which are written once and never end."""
 
@@ -107,7 +107,7 @@ class Fingerprint(NamedTuple):
     records: str
     item_count: int
     forgotten_count: int = 0
-    """Only release 0.10 wrote another value. A file with withheld rows is now always read."""
+    """Always written as 0, because a file with withheld rows is always read again."""
 
 
 class Batch(NamedTuple):

@@ -48,7 +48,7 @@ class MissingSources:
         for source in self._sources.unreached():
             if source.id in vanished or source.location.startswith(_PIPES):
                 continue
-            machines = self._history.machines[source.id]  # empty if an earlier release imported it
+            machines = self._history.machines[source.id]  # empty if the history names none
             was_synced = machines.get(self._machine_of(source))
             is_elsewhere = machines and was_synced is None
             if not (is_elsewhere or finder.may_exist(source.location)):

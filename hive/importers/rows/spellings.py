@@ -65,7 +65,7 @@ def later_forms(id: str) -> set[str]:
 
 
 def earlier_forms(id: str) -> list[str]:
-    """Its meanings, and guesses of the exact id, which is all that release 0.9 recorded."""
+    """The ids that a spreadsheet could have rewritten to this one, for histories of exact ids."""
     found = [id, *sorted(meanings(id))]
     for text in [text for text in found[1:] if text.isdecimal()]:
         found += [f"+{text}", f"{text}.0"]

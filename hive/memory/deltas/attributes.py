@@ -16,7 +16,7 @@ class Stored(NamedTuple):
     default: bool | int | str
     """The default, which also gives the attribute's type. Results omit default values."""
     version: int
-    """The first body version that has it. Never add an attribute to a released version."""
+    """The first body version that has it. Never add one to a version that stores may hold."""
     limit: int = 0
     """The highest value of an integer, or the most UTF-8 bytes of a text."""
 

@@ -323,7 +323,7 @@ def _version_3_fields(body: Body) -> dict[str, Any]:
 
 
 def body_for(content: Content, salt: bytes) -> Body:
-    """The body of the lowest version that holds the content, so that older nodes can read it."""
+    """The body of the lowest version that holds the content."""
     c, target = content, content.supersedes
     basic = (c.text, c.source, c.tags, c.valid_from_ms, c.valid_until_ms)
     first = SupersedeBody(salt, target, c.text, c.source) if target else MemoryBody(salt, *basic)

@@ -5,8 +5,8 @@ the home keeps. If the home later joins that federation as another organisation,
 signs that organisation's id. A forget that carries both signatures has the former organisation's
 authority. It counts only if that one was retired, because a compromised key proves nothing.
 
-The proof is the forget's first `PROOF_TARGET_COUNT` targets, which name no delta. So a release
-that does not know it stores an ordinary forget, without effect.
+The proof is the forget's first `PROOF_TARGET_COUNT` targets, which name no delta. Without a valid
+proof, it is thus an ordinary forget without effect.
 """
 
 from __future__ import annotations

@@ -10,12 +10,11 @@ first 8 bytes of the id of the memory's first version, and the first 4 bytes of 
 version that introduced its text, or zeros for a new text. An update that expires also names the
 first version as replaced.
 
-Updates before release 0.4 have no hints. Such an update keeps a text if the two texts are equal
-or, once the earlier one is erased, if its `created_at_ms` is the time at which an earlier version
-was signed.
+A stored update may have a wholly random salt, without hints. Such an update keeps a text if the two
+texts are equal or, once the earlier one is erased, if its `created_at_ms` is the time at which an
+earlier version was signed.
 
-The salt is the only place for them: older nodes would not show a new body version, and older
-signing clients refuse further parents.
+In the salt, the hints need neither a new body version nor further parents.
 """
 
 from __future__ import annotations

@@ -283,7 +283,7 @@ class _Forgets:
         """Whether a forget applies to the delta.
 
         Another organisation's forget never hides a body. It does explain an absent one, because
-        nodes of protocol 4 carried such forgets out.
+        a store may have applied it as an unscoped forget.
         """
         if delta.header.kind in PERMANENT_KINDS:
             return False

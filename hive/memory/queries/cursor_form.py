@@ -1,8 +1,8 @@
 """The text of a filter from which a listing's cursor key is derived.
 
-Cursors outlive an upgrade, so this is a released format. It began as the `repr` of these classes,
-and is written out so that renaming or adding a field leaves cursors valid. Append a new field only
-when it is set.
+Cursors outlive an upgrade, so this is a stored format. It began as the `repr` of these classes, and
+is written out so that renaming or adding a field leaves cursors valid. Append a new field only when
+it is set.
 """
 
 from __future__ import annotations

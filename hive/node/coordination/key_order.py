@@ -7,7 +7,7 @@ store. Until the orderer answers, a version counts as committed but its expiry e
 
 When a period of coordination ends, each holder checks that period's versions once more, against the
 table that its replicas keep. Those that were uncommitted or displaced then stay without effect.
-While no replica answers, as none of protocol 8 does, it estimates that from what it has stored.
+While no replica answers, it estimates that from what it has stored.
 """
 
 from __future__ import annotations

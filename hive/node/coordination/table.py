@@ -8,7 +8,7 @@ After a table is lost, a key can also inherit a version that was written under i
 `hive.node.coordination.outcomes` knows better.
 
 An adapter's keys belong to one organisation. The first organisation that writes such a key takes
-the entry that all share, which is the only one that protocol 8 knows. Any other uses its own.
+the entry that all share. Any other uses its own.
 """
 
 from __future__ import annotations
@@ -156,7 +156,7 @@ class KeyTable:
         if not others:
             return shared
         own, writer = others[0], self._org_of(DeltaId(shared.value))
-        if own.revision:  # a node of protocol 8 may have written the shared entry since
+        if own.revision:  # a stored table may have a later write in the shared entry
             return shared if writer == self._org and shared.revision > own.revision else own
         if shared.revision:
             return shared if writer in (None, self._org) else own
@@ -190,7 +190,7 @@ class KeyTable:
         node, found = self._node, dict[str, list[Version]]()
         for key, stored in (await self._versions(keys, whole=True)).items():
             before_ms, ranked = self._lost_ms, []
-            if self._is_per_org:  # in protocol 8, another organisation's put took the shared entry
+            if self._is_per_org:  # another organisation's put may have taken the shared entry
                 shared, stored = self._entries[key][0], {self._org: stored.get(self._org, ())}
                 is_taken = self._org_of(DeltaId(shared.value)) not in (None, self._org)
                 before_ms = max(before_ms, shared.revision // 1_000 * is_taken)

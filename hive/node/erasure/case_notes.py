@@ -1,5 +1,5 @@
-"""What a standby needs to continue a subject case. It is stored beside the case, in which earlier
-releases would refuse a new field."""
+"""What a standby needs to continue a subject case. It is stored beside the case, whose format
+admits no further field."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ def record_former_holders(nodes: Mapping[bytes, str], others: Sequence[str]) -> 
 def former_holders(home: Home, store: StoreReader, org: bytes) -> list[str]:
     """The names of the nodes that have not followed, and of the former partners."""
     if (found := noted(store, FORMER_HOLDERS_META, json.loads)) is None:
-        return ["any node that has not followed"] if home.originals else []  # an earlier release's
+        return ["any node that has not followed"] if home.originals else []  # a move without a list
     waiting = [
         name
         for id, name in found["nodes"].items()

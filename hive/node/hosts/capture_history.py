@@ -5,7 +5,8 @@ text, and the copy's id. A resumed or forked session repeats its messages under 
 text identifies them. An entry outlives its message, and holds no text.
 
 Entries are also derived from the conversations' logs, each from a saved position. That covers a
-crash before the entries were written, the captures of another node, and those of release 0.5.
+crash before the entries were written, the captures of another node, and those that left only a
+mark.
 """
 
 from __future__ import annotations

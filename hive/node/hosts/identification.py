@@ -5,8 +5,8 @@ Anything weaker, such as a folder's name, a copied history or a reused path, let
 that project's namespace (`Sharing.read_names`). Sharing never takes memories from there.
 Such a repository is also off if that project is, on this machine or on another of the person's.
 
-Earlier releases reduced some URLs to another digest, and some different repositories to the same
-one. The first repository that is opened with such a digest keeps that project, which
+A stored entry may have a *former* digest of its URL, which several repositories can share. The
+first repository that is opened with such a digest keeps that project, which
 `Identity.current_origin` records. Any other repository only reads it.
 """
 
@@ -121,7 +121,7 @@ class KnownProjects(NamedTuple):
     def _unlisted(
         self, repository: Repository, found: Sequence[ProjectEntry]
     ) -> list[ProjectEntry]:
-        """Its projects without an entry: release 0.6 saved none for a derived name."""
+        """Its projects without an entry: a table may have none for a derived name."""
         listed = {name for entry in found for name in (entry.name, *entry.sharing.other_names)}
         digests = filter(None, dict.fromkeys((repository.origin, *repository.former_origins)))
         possible = (

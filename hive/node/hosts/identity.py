@@ -23,7 +23,7 @@ class Identity(NamedTuple):
     inode: str = ""
     history: str = ""
     lost_folder: str = ""
-    """The digest of the folder's name, if the path from release 0.5 no longer exists."""
+    """The digest of the folder's name, if the path from `mcp/projects.json` no longer exists."""
     clones: tuple[str, ...] = ()
     """The clones on this machine that were last seen with its origin."""
     clone_urls: tuple[str, ...] = ()
@@ -106,7 +106,7 @@ class Identity(NamedTuple):
         return bool(new.previous_origin) and new.previous_origin in (self.origin, *self.aliases)
 
     def may_precede(self, repository: Repository) -> bool:
-        """Whether release 0.6 took the repository for this one, as after a move to another disk."""
+        """Whether the repository was once taken for this one, as after a move to another disk."""
         if self.origin:
             return repository.has_origin(self.origin)
         if self.history:

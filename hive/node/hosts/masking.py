@@ -24,7 +24,7 @@ _SINGLE_WORD: Final = re.compile(
     r"""[^\s"'(\[]{6,}+(?![(\[])""",
     re.IGNORECASE,
 )
-"""Do not change it: messages that release 0.5 captured are recognised by its result."""
+"""Do not change it: stored capture marks are digests of its result."""
 _NAME: Final = (
     r"(?P<name>(?:pass(?:w(?:or)?d|phrase|code)|secret|token|credentials?"
     r"|(?:api|app|access|account|auth|encryption|master|private|signing)[ _-]?key"

@@ -23,7 +23,7 @@ class OffSwitch(NamedTuple):
     former_off_clones: tuple[str, ...] = ()
     """Those of earlier periods. They keep `off_periods` if their origin changes."""
     off_since_ms: int = 0
-    """When it was turned off. Release 0.6 did not record that."""
+    """When it was turned off; 0 if the stored entry does not say."""
     off_periods: tuple[tuple[int, int], ...] = ()
     """The start and end of each earlier period in which it was off, in ms and in order."""
 

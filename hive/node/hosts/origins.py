@@ -124,7 +124,7 @@ def _azure_path(host: str, path: str) -> str:
 
 
 def former_origins(remote: Remote) -> list[str]:
-    """The texts by which release 0.6 may have known an origin. It resolved only some aliases."""
+    """The texts whose digest a stored entry may have. They resolve only some aliases."""
     path = remote.path
     if remote.is_web:
         hosts = [_web_host(remote)]
@@ -140,5 +140,5 @@ def former_origins(remote: Remote) -> list[str]:
 
 
 def released_origin(url: str) -> str:
-    """The text by whose digest release 0.5 knew an origin."""
+    """The text whose digest `mcp/projects.json` has for an origin."""
     return _RELEASED_SYNTAX.sub("", url).replace(":", "/").lower()

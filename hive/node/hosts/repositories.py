@@ -48,13 +48,13 @@ class Repository(NamedTuple):
     """Of the git directory that all worktrees share."""
     origin: str = ""
     released_origin: str = ""
-    """As release 0.5 computed it."""
+    """As `mcp/projects.json` has it."""
     inode: str = ""
     """Of the git directory's inode and birth time, which survive a rename."""
     history: str = ""
     """Of the first entry of its reflog, which survives a copy."""
     former_origins: Sequence[str] = ()
-    """As release 0.6 may have computed it, the likeliest first. Empty if that is `origin`."""
+    """As a stored entry may have it, the likeliest first. Empty if that is `origin`."""
     written_origin: str = ""
     """With its ssh alias unresolved. Empty if that is `origin`."""
 
@@ -145,7 +145,7 @@ def _origins_of(git: Path, url: str, expanded: str, depth: int) -> list[str]:
     if not url:
         return [""]
     if remote := parse_remote(expanded, ssh_host):
-        # Release 0.6 missed the abbreviations in included files.
+        # A former digest may leave the abbreviations of included files unexpanded.
         written = parse_remote(url, ssh_host) or remote
         return [canonical_origin(remote), *former_origins(remote), *former_origins(written)]
     source = (_root_of(git) / os.path.expanduser(expanded.removeprefix("file://"))).resolve()

@@ -218,7 +218,7 @@ class Claims(_NodePlace):
 
 
 class ImportHistory(_NodePlace):
-    """The names of imported files, which releases 0.2 to 0.5 recorded in plain text.
+    """The names of imported files, which `taken.marks` may have in plain text.
 
     It also removes the history of retired namespaces, which has their names.
     """

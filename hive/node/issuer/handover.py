@@ -4,7 +4,7 @@ The standby signs a request that has a single-use X25519 key. The answer is encr
 so neither a relay nor another holder of the invite can read it. The answer is signed with the
 current issuer key, because a forged device location could make the standby send its PIN elsewhere.
 
-The request is a `RenewalLetter`, which relays of earlier releases pass on.
+The request is a `RenewalLetter`, which relays pass on.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Marks a node as a further machine of one person, which gets all that their first machine has.
 
 The mark is a capability to recall in `PERSONAL/hive.projects`, without `issue_agent`. It grants
-nothing, because a node can pass on only capabilities with that action. Unlike a new field, it keeps
-the invite and the node's record readable for earlier releases.
+nothing, because a node can pass on only capabilities with that action.
 """
 
 from __future__ import annotations
@@ -56,7 +55,7 @@ def renewed_rights(node: NodeRecord, issuer: IssuerRecord) -> tuple[Capability, 
 
 
 def gains_by_renewal(trust: TrustState, record: RecordId) -> bool:
-    """True once for each new issuer record, because an issuer of release 0.7 adds nothing."""
+    """True once for each new issuer record, so that a renewal that adds nothing is not repeated."""
     signed = trust.signed(record)
     node = signed.record if signed else None
     if not (isinstance(node, NodeRecord) and personal_namespace(node.capabilities)):

@@ -2,7 +2,7 @@
 
 A disk that is reverted to a snapshot loses uses from its invite ledger. The issuer counts them
 again from the records of the nodes that it meets. The tag is an entry of `storage_backends`, where
-it is signed, survives renewals and is ignored by older releases.
+it is signed and survives renewals.
 """
 
 from __future__ import annotations

@@ -54,7 +54,7 @@ from hive.wire.codec import Array, Fields, Octets, decode_untrusted, encode
 
 META: Final = "org-requests"
 NOTES_META: Final = "org-request-notes"
-"""The fields of the entries that earlier releases would refuse."""
+"""The fields of the entries that the format of `META` does not admit."""
 NO_REQUESTS: Final = PutMeta(META, encode(()))
 """Clears the ledger of a restored store, which cannot know what was decided after the backup."""
 ENTRY_COUNT_MAX: Final = 128

@@ -3,12 +3,11 @@
 They use anonymous streams, as enrolment does, so a node that predates them just closes the stream.
 
 The collecting node keeps requests in the store's metadata entry `org-requests`. A request of kind
-`grant` or `expel` carries its terms in the field `card`; earlier releases cannot vote on it. A
-former member's request is answered with `org-departed`, which holds its revocation.
+`grant` or `expel` carries its terms in the field `card`. A former member's request is answered with
+`org-departed`, which holds its revocation.
 
 Automatic renewal sends `org-renewal-query` and `org-renewal-answer` inside the same signed
-messages. Release 0.3 refuses the query as an invalid vote, without a penalty. The metadata
-entry `root-promise` names the node for which this one has signed a new root.
+messages. The metadata entry `root-promise` names the node for which this one has signed a new root.
 """
 
 from __future__ import annotations

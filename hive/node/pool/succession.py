@@ -54,4 +54,4 @@ async def leave(node: PoolHost) -> None:
         secret = PutMeta(FORMER_SECRET_META, table.get(CURSOR_SECRET))
     writes = [*claims.carry_back(node.store, home), secret, DropMeta(STATE_META)]
     await commit_in_order(node.store, writes)
-    await scrub_unused(home, node.store, has_left=True)  # release 0.8 does not know the file
+    await scrub_unused(home, node.store, has_left=True)

@@ -1,7 +1,4 @@
-"""What the nodes of a pool should have in common, because it changes their answers.
-
-Release 0.9 shares a pool only with nodes that have exactly its traits, so the list cannot grow.
-"""
+"""What the nodes of a pool should have in common, because it changes their answers."""
 
 from __future__ import annotations
 

@@ -4,8 +4,8 @@ As text, a route is `HOST:PORT`, `HOST:PORT/NODE` or `HOST:PORT/issuer-ORG`. NOD
 first 16 hex digits of a peer id and an organisation's id. They only direct the request, and the
 requester verifies the answer as usual.
 
-An invite lists its relays after the inviter's own addresses. Earlier releases refuse a new field,
-so the secret of such an invite starts with a marker, the number of own addresses and the inviter's
+An invite lists its relays after the inviter's own addresses. Its format has no field for them, so
+the secret of such an invite starts with a marker, the number of own addresses and the inviter's
 NODE. Its other 160 bits are random.
 """
 

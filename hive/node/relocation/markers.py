@@ -1,7 +1,7 @@
 """Writes and finds *markers*: facts about sharing that travel in a shared namespace.
 
 A marker is a forget whose targets are no deltas. So it erases nothing, no listing shows it, a
-withdrawal leaves it, earlier releases ignore it, and one lookup finds it.
+withdrawal leaves it, and one lookup finds it.
 """
 
 from __future__ import annotations

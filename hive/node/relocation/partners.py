@@ -5,7 +5,7 @@ from one shared namespace to another writes a marker in the new one, whose targe
 those that they left. Only the new namespace's holders see it. It says where its own organisation
 writes, and changes nobody's binding.
 
-Earlier releases write no marker, but their writes show the same.
+Where a log has no marker, its writes show the same.
 """
 
 from __future__ import annotations

@@ -399,7 +399,7 @@ class Relocator:
         return digest("hive/relocation-conditions", repr(facts).encode())
 
     async def _connect_unlinked(self, layout: Layout) -> list[bytes]:
-        """Finds the copies that release 0.6 made. Returns the ids of all the project's entries."""
+        """Finds the unlinked copies. Returns the ids of all the project's entries."""
         entries = await planning.own_entries(self._node, self.finder(), layout.roots)
         groups = await trio.to_thread.run_sync(
             lambda: list(planning.unlinked_copies(entries, layout))
@@ -599,7 +599,7 @@ class Relocator:
             is_at_home = any(layout.root_of(name) == layout.home for name, _ in left_behind)
         for namespace, version in left_behind:
             if not layout.sharing.has_decision and layout.role_of(namespace) is Role.LEFT:
-                continue  # release 0.6 stopped it, and an upgrade changes no listing
+                continue  # the stop left no decision, and an upgrade changes no listing
             is_vacated = layout.root_of(namespace) in layout.earlier and not layout.is_joint(
                 namespace
             )

@@ -52,8 +52,8 @@ class RelocationState:
     """Versions that only a key or a hint connects. An expired version shows neither. The version
     that a hint names may not have arrived, so its `placeholder` stands for it."""
     same_content: dict[bytes, tuple[bytes, ...]] = field(default_factory=dict)
-    """Copies that no origin connects: those that release 0.6 made, and those that were withdrawn
-    and then shared again from a private copy that this node lacks."""
+    """Copies that no origin connects: unlinked copies, and those that were withdrawn and then
+    shared again from a private copy that this node lacks."""
     reviewed: dict[bytes, int] = field(default_factory=dict)
     """For each author log, the sequence number up to which it was reviewed."""
     conditions: dict[str, bytes] = field(default_factory=dict)

@@ -25,7 +25,7 @@ from hive.store.lmdb.store import LmdbStore
 META: Final = "row-epochs"
 EPOCH_COUNT_MAX: Final = 4_096
 NO_EPOCH: Final = 0
-"""Of positions from a read-only store or an earlier release."""
+"""Of positions from a read-only store, or from a cursor without an epoch."""
 _OPEN: Final = 2**64 - 1
 _ENTRY: Final = struct.Struct(">QQ")
 

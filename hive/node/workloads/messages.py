@@ -2,13 +2,11 @@
 
 Like renewals, these travel on anonymous streams, so each part carries its own authentication.
 Request and reply are signed by their nodes' keys and the rules by an issuer's. The seed is
-encrypted to a key in the request, and checked against its digest in the rules. An older node closes
-the stream.
+encrypted to a key in the request, and checked against its digest in the rules.
 
 Stores keep the rules in `meta` under `workload-rules`, and each rule's last JWKS under
 `workload-keys/`. A rule's claims, subject claim and scopes are entries of `audiences` that start
-with a zero byte. With claims or a subject claim, each of its `algorithms` starts with `claims:`, so
-an older node still follows the rule set but refuses that rule's tokens.
+with a zero byte. With claims or a subject claim, each of its `algorithms` starts with `claims:`.
 """
 
 from __future__ import annotations

@@ -292,7 +292,7 @@ def has_generations(rule: Rule) -> bool:
 
 
 def with_salt(rules: tuple[Rule, ...], salt: bytes) -> tuple[Rule, ...]:
-    """Adds the salt of a new workload seed, as a removed rule that older nodes keep and ignore."""
+    """Adds the salt of a new workload seed, as a removed rule, which admits nobody."""
     carrier = Rule(
         name="",
         issuer=_SALT,

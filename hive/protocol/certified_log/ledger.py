@@ -119,7 +119,7 @@ class Ledger:
 
     @property
     def is_upgraded(self) -> bool:
-        """Whether an applied entry has switched on the formats of protocol 7."""
+        """Whether an applied entry has raised the log to `NEW_FORMATS`."""
         return self.protocol >= NEW_FORMATS
 
     @property

@@ -39,7 +39,7 @@ class Overflow:
 
     @classmethod
     def of_saved(cls, saved: SavedForget, judgement: Judgement) -> Overflow:
-        """Release 0.12 saved only the signer's organisation."""
+        """A saved forget may have only the signer's organisation."""
         return cls(judgement, saved.target_org or saved.org, saved.is_any)
 
     def as_saved(self) -> SavedForget:

@@ -117,8 +117,7 @@ class Activation:
         """Whether the only owner's nodes have expired on the roster before its issuer confirmed.
 
         Expiry does not fence them, because they go on writing to private namespaces (P19). A
-        removed node's unexpired record does not show that the others are present. This holds
-        whenever release 0.5's check does, so a newer voter accepts no additional activation.
+        removed node's unexpired record does not show that the others are present.
         """
         owners = [each.party.org for each in action.proposal.orgs if each.is_owner]
         if len(owners) != 1 or owners[0] in departures(check.trust):

@@ -5,7 +5,7 @@ therefore numbered, and each pass records the last number that it covered.
 
 The write itself is a `held-write` record. Its version 2 adds the time of the request and each
 draft's condition; version 1 is still read. The target of a forget or an `erasure-query` may be the
-id of such an action. Earlier releases take it for a delta that they do not have.
+id of such an action.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class Drops(Record):
 
     @classmethod
     def load(cls, reader: StoreReader) -> Drops:
-        """Earlier releases kept no count, so a store in which they held a write needs one pass."""
+        """A store that has held a write, but has no count, needs one pass."""
         if counted := noted(reader, _DROPS_META, cls.from_body_untrusted):
             return counted
         return cls() if reader.meta(f"{SLOT_PREFIX}0") is None else cls(1, 1)

@@ -11,7 +11,7 @@ for all organisations, but only for the nodes known here, because it cannot revo
 In the store's `meta`, `revocations-confirmed` says when the store was restored, and who has
 confirmed its revocations. `revocations-kept` marks a restore that lost none, until the next start.
 `last-contact` is the time of the last contact with the federation, in 8 bytes; without it, the
-newest node record of another organisation counts. Earlier releases ignore all three.
+newest node record of another organisation counts.
 """
 
 from __future__ import annotations

@@ -269,8 +269,8 @@ class PendingStore:
         return held.state if held else None
 
     def is_unapplied_forget(self, delta: Delta) -> bool:
-        """Whether a stored forget never took effect. Nodes of protocol 4 ignored a forget whose
-        reason was not normalised according to their interpreter's Unicode version."""
+        """Whether a stored forget never took effect. A store may hold one that was ignored, because
+        its reason was not normalised according to that interpreter's Unicode version."""
         if delta.header.kind != Kind.FORGET or delta.id in self._deltas:
             return False
         try:

@@ -551,7 +551,7 @@ class VectorIndex:
         else:
             held = self._admit(name, Columns.from_bytes(content, self._dimensions))
             del content
-            self._segment_if_large(held)  # earlier releases saved any namespace in one file
+            self._segment_if_large(held)  # a saved file may hold a namespace of any size
         held.place_in(saved)
         if saved.graph_file:
             if losses or held.is_shared or not held.saves_graph(self._config):

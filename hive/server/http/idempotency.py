@@ -24,7 +24,7 @@ def _replay(is_same: bool, status: int, body: bytes) -> Response:
     if not is_same:
         message = "this Idempotency-Key was used for a different request"
         raise Rejected(422, ConfigError(message, hint="use a new key for each write"))
-    if not status:  # release 0.9 or older took one of the two requests
+    if not status:  # the unfinished request has no journal
         raise StateError(
             "the first request with this Idempotency-Key was interrupted",
             hint="check with `log` whether it was written; if not, repeat it with a new key",

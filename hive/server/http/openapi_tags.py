@@ -1,5 +1,5 @@
 """The OpenAPI tag of each route. Generated clients name their classes after the tags, so the tag of
-a released operation must not change."""
+an existing operation must not change."""
 
 from __future__ import annotations
 

@@ -143,7 +143,7 @@ def compact(
     """
     data = store.directory / DATA_FILE
     try:
-        files.remove(Path(f"{store.directory}.compact"))  # a killed run of release 0.11
+        files.remove(Path(f"{store.directory}.compact"))  # a killed run may have left it
         with files.staging(beside_data(store.directory, f"{REWRITE_PREFIX}compact")) as partial:
             partial.mkdir(mode=0o700)
             store.copy_to(partial, packs=True)

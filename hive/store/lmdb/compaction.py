@@ -51,8 +51,8 @@ def copy_entries(
     """Writes what a transaction sees into an empty directory, and waits for the disk.
 
     `checkpoint` may raise to cancel. `marks_erased` marks the copy's erased rows as scrubbed.
-    `packs` makes the copy as small as possible. Otherwise it has no packs, so that earlier releases
-    can open it. `packs_all` ignores `packing.ROW_COUNT_MIN`. Raises `lmdb.Error` and `OSError`.
+    `packs` makes the copy as small as possible. Otherwise it has no packs, and the plain schema.
+    `packs_all` ignores `packing.ROW_COUNT_MIN`. Raises `lmdb.Error` and `OSError`.
     """
     env = lmdb.open(
         str(directory),

@@ -11,8 +11,8 @@ part of it and fills the next buffer, so there are at most two, and no commit is
 A lookup that misses `ids` uses a hash table of each buffer. Buffers only grow, so all snapshots
 share these tables and ignore the rows after their own last one.
 
-Earlier releases would miss buffered ids, so the store has `SCHEMA_VERSION_BUFFERED` while there are
-any. Closing or copying the store merges them.
+A reader of the plain schema would miss buffered ids, so the store has `SCHEMA_VERSION_BUFFERED`
+while there are any. Closing or copying the store merges them.
 """
 
 from __future__ import annotations

@@ -52,7 +52,7 @@ from hive.wire.ids import DIGEST_BYTES
 
 ROW_COUNT_MIN: Final = 64
 """A store's first packs must cover this many rows, unless a user has asked for the compaction.
-Until then, release 0.12 can open it."""
+Until then, it keeps the plain schema."""
 PACK_BYTES_MAX: Final = 3 * 4_096 - 512
 """For deltas that were signed separately. LMDB stores a large value in whole pages."""
 LARGE_PACK_BYTES_MAX: Final = 24 * 4_096

@@ -51,7 +51,7 @@ class ReadOnlyStore(LmdbStore):
             self._overlay = MemoryStore()
             with self.snapshot() as txn:
                 self._is_indexed = is_caught_up(txn, tables)
-            if not self._is_indexed:  # an older release wrote it
+            if not self._is_indexed:  # its record index is behind
                 self._overlay.apply([PutRecord(*each) for each in self.records_by_id()])
             self._opened = stack.pop_all()
 

@@ -63,7 +63,7 @@ def is_caught_up(txn: Transaction, tables: Tables) -> bool:
 
 
 def catch_up(env: Any, tables: Tables) -> None:
-    """Indexes what an earlier release stored. An interrupted run resumes at its last commit."""
+    """Indexes the records that the index lacks. An interrupted run resumes at its last commit."""
     has_more = True
     while has_more:
         with env.begin(write=True) as txn:

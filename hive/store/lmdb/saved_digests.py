@@ -2,7 +2,7 @@
 
 They are one value in `meta`: a checksum, and then `_LEAF` records, in which a changed leaf has the
 count 0. The checksum also covers the LMDB transaction that wrote the value. So any later commit
-invalidates it, whether by an earlier release or by a process that is then killed.
+invalidates it, such as one by a process that is then killed.
 """
 
 from __future__ import annotations

@@ -288,8 +288,8 @@ def unpack_fork(id: bytes, value: bytes) -> KeptFork:
 
 @dataclass(frozen=True, slots=True)
 class CutOffEntries:
-    """The `OrderedMap` of cut-off deltas. It is in `meta`, so that earlier releases, which have
-    the same schema, carry it along."""
+    """The `OrderedMap` of cut-off deltas. It is in `meta`, so it needs no schema version of its
+    own."""
 
     txn: Transaction
     tables: Tables

@@ -295,8 +295,7 @@ def record_pages(database: Database) -> Iterator[list[bytes]]:
 def _put_records(connection: Connection, envelopes: list[bytes]) -> None:
     """Numbers the records without the column's sequence, which can be behind the table.
 
-    A loaded dump sets a sequence back, and logical replication does not copy it. It is still
-    advanced, because release 0.7 uses it after a roll-back.
+    A loaded dump sets a sequence back, and logical replication does not copy it.
     """
     connection.execute(
         """INSERT INTO records (digest, position, envelope) OVERRIDING SYSTEM VALUE
@@ -304,11 +303,6 @@ def _put_records(connection: Connection, envelopes: list[bytes]) -> None:
         FROM unnest(%b::bytea[]) WITH ORDINALITY AS page (envelope, number)
         ON CONFLICT (digest) DO NOTHING""",
         [envelopes],
-    )
-    connection.execute(
-        """SELECT setval(name, (SELECT max(position) FROM records))
-        FROM pg_get_serial_sequence('records', 'position') name
-        WHERE has_sequence_privilege(name, 'UPDATE')"""
     )
 
 

@@ -6,8 +6,7 @@
   erased memories back, and even a `COPY` that fails on a duplicate leaves its rows in the files.
 - A schema that lacks tables or keys is left alone, because a restore may still be running.
 
-These are not numbered migrations. Release 0.7 refuses a higher number but works with the changed
-tables, so a node can be rolled back. A role that does not own the tables goes on without them.
+These are not numbered migrations. A role that does not own the tables goes on without them.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
 """Tunnels: TLS connections that carry datagrams where UDP is blocked.
 
-A tunnel uses the node's TCP port with its own ALPN name, which older nodes refuse during the TLS
-handshake. Each end's first frame is its UDP port. Every later frame is one datagram, or empty as a
-keepalive. TLS authenticates neither end: a tunnel is trusted as little as UDP, and the datagram
-machine runs its usual handshake over it.
+A tunnel uses the node's TCP port with its own ALPN name. Each end's first frame is its UDP port.
+Every later frame is one datagram, or empty as a keepalive. TLS authenticates neither end: a tunnel
+is trusted as little as UDP, and the datagram machine runs its usual handshake over it.
 
 The machine sees a tunnel as one more address: the other end's host and UDP port, with the tunnel's
 number in the bits above the port. Opening a tunnel therefore cannot divert a contact's traffic. A

@@ -1,9 +1,9 @@
 """Tracks clones: node identities that enrolled from a duplicate of another node's disk.
 
 A cloned or restored home asks its issuer for a new identity. The issuer names the source in the new
-record, as a tag in `storage_backends`: there it is signed, survives renewals and rotations, and is
-ignored by older releases. Revoking the source does not by itself invalidate the clone, so all
-releases reach the same verdicts. Instead, issuers refuse to renew the clone and revoke it.
+record, as a tag in `storage_backends`: there it is signed, and survives renewals and rotations.
+Revoking the source does not by itself invalidate the clone. Instead, issuers refuse to renew the
+clone and revoke it.
 
 A revocation can exempt a clone, such as the restored node that replaces its subject. It names the
 clone in a seal entry that matches no log. An issuer that is restored from a backup of a retired

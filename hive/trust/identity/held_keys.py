@@ -1,8 +1,8 @@
 """Records which of its organisation's keys are on a node's disk, so that a theft can name them.
 
 A node with the issuer key signs its own records, and adds a tag such as `keys:issuer,org` to their
-`storage_backends`. The tag reaches every node that meets it, and older releases ignore it. It
-grants nothing: only `hive doctor` and the warnings of `hive revoke` read it.
+`storage_backends`. The tag reaches every node that meets it. It grants nothing: only `hive doctor`
+and the warnings of `hive revoke` read it.
 
 A key in a device is not on the disk, and is not listed.
 """

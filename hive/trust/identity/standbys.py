@@ -1,8 +1,8 @@
 """Recognises full standbys: the nodes that share an organisation's agents, tokens and other state.
 
 A full standby has a mark in its node record, and so does the first node once it has invited one.
-The mark is a capability without any action. It grants nothing, earlier releases accept it, and no
-release lets a requester or `--allow` ask for one. So only a holder of the issuer key can add it.
+The mark is a capability without any action. It grants nothing, and neither a requester nor
+`--allow` can ask for one. So only a holder of the issuer key can add it.
 
 A mark counts only under the issuer's current key. Rotating that key therefore excludes every node
 that a thief of the old key has marked.

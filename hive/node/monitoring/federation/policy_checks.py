@@ -45,7 +45,7 @@ def switch_findings(node: Node) -> list[Finding]:
 
 
 def findings(node: Node) -> list[Finding]:
-    """A warning for each faulty rule that an earlier release accepted."""
+    """A warning for each faulty rule in a policy that the log already holds."""
     newest = {each.policy.namespace: each.policy for each in node.facades.policies.versions}
     return [
         Code.DEAD_RULE.finding(

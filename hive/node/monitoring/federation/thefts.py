@@ -99,7 +99,7 @@ def as_stolen(trust: TrustState, inception: bytes, revoked_ms: int) -> StolenNod
 
 
 def _keys_of_clones(trust: TrustState, source: bytes) -> set[str]:
-    """Release 0.12 wrote no tag, but a node that is restored from a backup starts with its keys."""
+    """A record may lack the tag, but a node that is restored from a backup starts with its keys."""
     records = (signed.record for signed in trust.records_of(NodeRecord))
     clones = {
         Inception(record.inception)

@@ -5,8 +5,7 @@ and the periods in which hive was off add up. A project whose name is derived an
 shared or turned off has no row.
 
 No other machine can derive the name of a project without an origin. It has a row under that name
-once it is used, so that a copy of its folder finds the memories and stays off. Release 0.9 ignores
-such rows.
+once it is used, so that a copy of its folder finds the memories and stays off.
 """
 
 from __future__ import annotations

@@ -186,8 +186,8 @@ class _GroupNumbers(Record):
 @record("governance-anchor-paths", 1, bytes_max=128)
 @dataclass(frozen=True, slots=True)
 class _PathCursor(Record):
-    """How many groups can be found by path. Earlier releases add groups without that entry, and
-    renumber the groups when one of the other two fields changes."""
+    """How many groups can be found by path. A store may have groups without that entry, and
+    renumbers the groups when one of the other two fields changes."""
 
     count: Number = 0
     rollbacks: Number = 0
