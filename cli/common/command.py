@@ -17,11 +17,11 @@ from hive.files import DanglingLink, cause_of
 from hive.paths import NO_USER_FOLDER, read_path
 
 from .builds import RESTART_HINT, is_unknown_to_node
-from .flags import refuse_repeated, warn_ignored, warn_repeated
+from .flags import check_repeated, warn_ignored
 from .inputs import NamedPath, UserPath
 from .output import Failure
 from .session import Session
-from .usage_hints import HintingGroup, warn_of_other_meanings, with_hint
+from .usage_hints import HintingGroup, check_other_meanings, with_hint
 
 SETTINGS: Final[dict[str, Any]] = {"help_option_names": ["-h", "--help"]}
 
@@ -32,8 +32,6 @@ class HiveCommand(click.Command):
     """A command whose `HiveError`s become messages with hints and documented exit codes."""
 
     example: str = ""
-    unrepeatable: tuple[str, ...] = ()
-    """Options for which using only the last of several values could destroy the wrong data."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parses the arguments, with a hint for a mistake. Paths may start with `~/`."""
@@ -43,12 +41,11 @@ class HiveCommand(click.Command):
         if ctx.resilient_parsing:
             return super().parse_args(ctx, args)
         try:
-            refuse_repeated(ctx, args, self.unrepeatable)
-            warn_repeated(ctx, args)
+            check_repeated(ctx, args)
             rest = super().parse_args(ctx, list(args))
         except click.UsageError as error:
             raise with_hint(error, ctx, args) from None
-        warn_of_other_meanings(ctx)
+        check_other_meanings(ctx, args)
         return rest
 
     def invoke(self, ctx: click.Context) -> Any:

@@ -1,17 +1,35 @@
 """Reports flags that have no effect in the mode in which a command runs, and repeated options.
 
-Scripts rely on what earlier releases accepted, so these are warnings. A command refuses a flag
-only if no release accepted it and ignoring it would change keys, rights or data in the wrong way.
+A command refuses a flag if ignoring it would select or change the wrong keys, rights or data.
+Otherwise it warns.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
+from typing import Final
 
 import click
 from click.core import ParameterSource
 
 from .output import plain
+
+_FILTERS: Final = frozenset(
+    {
+        *("--prefix", "--org", "--author", "--reader", "--source", "--kind", "--outcome"),
+        *("--since", "--until", "--on", "--valid-at", "--as-of", "--before"),
+        *("--contains", "--query", "--where", "--key", "--key-prefix", "--relation", "--direction"),
+        *("--namespace", "--if-version", "--request", "--assertion", "--used-within", "--idle-for"),
+    }
+)
+_WITHOUT_FILTERS: Final = frozenset(
+    {
+        *("init", "invite", "found card", "token task", "org revoke", "policy propose"),
+        *("remember", "update", "claim", "dispute", "confirm", "import"),
+        *("kg import", "kg link", "kg merge", "kg split", "mcp", "mcp config", "mcp share"),
+    }
+)
+"""The commands in which those options describe something new, and select nothing."""
 
 
 def typed_flags(*flags: str) -> list[str]:
@@ -53,19 +71,23 @@ def refuse_empty(values: Mapping[str, object]) -> None:
             )
 
 
-def refuse_repeated(
-    context: click.Context, args: list[str], flags: Collection[str] | None = None
-) -> None:
-    """Exits 2 if one of `flags` (by default any option that takes one value) is given twice."""
-    for each in _repeated(context, args):
-        if flags is None or any(flag in flags for flag in each.opts):
-            raise click.UsageError(f"{' / '.join(each.opts)} can be given only once", context)
+def check_repeated(context: click.Context, args: list[str]) -> None:
+    """Exits 2 if a filter that takes one value is given twice. For another option, it warns."""
+    has_filters = command_path(context) not in _WITHOUT_FILTERS
+    for option in _repeated(context, args):
+        flags = " / ".join(option.opts)
+        if has_filters and _FILTERS.intersection(option.opts):
+            advice = "Run the command once for each value."
+            if "--where" in option.opts:
+                advice = "Put all the conditions into one object."
+            raise click.UsageError(f"{flags} can be given only once. {advice}", context)
+        warn(f"{flags} is given more than once; the last value is used")
 
 
-def warn_repeated(context: click.Context, args: list[str]) -> None:
-    """Warns of each option that takes one value and is given twice."""
-    for each in _repeated(context, args):
-        warn(f"{' / '.join(each.opts)} is given more than once; the last value is used")
+def command_path(context: click.Context) -> str:
+    """The command without the program's name, such as "mcp share"."""
+    parent = context.parent
+    return f"{command_path(parent)} {context.command.name}".lstrip() if parent else ""
 
 
 def _repeated(context: click.Context, args: list[str]) -> list[click.Option]:

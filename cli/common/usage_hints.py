@@ -16,12 +16,13 @@ from typing import Final
 import click
 
 from . import guesses
-from .flags import warn
+from .flags import command_path, warn
 from .inputs import DeltaIdPrefix, Duration, Seconds, WholeHours, WholeSeconds
 
 SHARED_OPTIONS: Final = ("--home", "--json", "--passphrase-fd")
 _LIST_OPTIONS: Final = ("--tag", "--kind", "--label", "--region", "--assertion")
 """Repeatable options whose values may contain a comma. An MCP tool would split there."""
+_WITHOUT_COMMAS: Final = ("--tag", "--kind")
 _NUMBERS: Final = (click.types.IntParamType, click.types.FloatParamType)
 _FREE_TEXTS: Final = ("text", "query", "term")
 _OPTION: Final = re.compile(r"--?[A-Za-z?][\w-]*")
@@ -86,13 +87,10 @@ def with_hint(error: click.UsageError, ctx: click.Context, args: list[str]) -> c
     return click.UsageError(f"{message}\n{hint}".rstrip(), ctx)
 
 
-def warn_of_other_meanings(ctx: click.Context) -> None:
-    """Warns if a parsed command line means something else in other tools. It keeps its meaning."""
+def check_other_meanings(ctx: click.Context, args: list[str]) -> None:
+    """Refuses a parsed command line that means something else in other tools, or warns of it."""
     options = _options(ctx)
-    for argument in _arguments(ctx)[:1]:
-        word = str(ctx.params.get(argument.name or ""))
-        if advice := _advice(guesses.SUBCOMMAND_ADVICE, ctx, word):
-            warn(f"{word!r} is read as {_name(argument)}, not as a command. {advice}")
+    _refuse_command_word(ctx, args)
     if "-n" in options and "--count" in options and options["-n"] is not options["--count"]:
         namespace = str(ctx.params.get(options["-n"].name or ""))
         if namespace.isdigit():
@@ -100,8 +98,24 @@ def warn_of_other_meanings(ctx: click.Context) -> None:
     for flag in _LIST_OPTIONS:
         if flag in options and options[flag].multiple:
             for value in ctx.params.get(options[flag].name or "") or ():
+                if "," in value and flag in _WITHOUT_COMMAS:
+                    ctx.fail(f"{flag} {value!r} has a comma. {_repeat(flag, value)}")
                 if "," in value:
                     warn(f"{flag} {value!r} is one value. {_repeat(flag, value)}")
+
+
+def _refuse_command_word(ctx: click.Context, args: list[str]) -> None:
+    """`hive claim list` would claim the name "list". After `--`, or as `./list`, it is a name."""
+    for argument in _arguments(ctx)[:1]:
+        word = str(ctx.params.get(argument.name or ""))
+        typed = args[: args.index("--")] if "--" in args else args
+        is_escaped = word in args[len(typed) :] or word not in typed
+        if not is_escaped and (advice := _advice(guesses.SUBCOMMAND_ADVICE, ctx, word)):
+            command = f"hive {command_path(ctx)}"
+            ctx.fail(
+                f"{word!r} is not a command of `{command}`. {advice}\n"
+                f"To use it as {_name(argument)}, put it last, after `--`: `{command} -- {word}`."
+            )
 
 
 # Commands.
@@ -228,14 +242,14 @@ def _bare_value_hint(ctx: click.Context, words: list[str]) -> str:
     """For arguments that are no id, or that the command does not take."""
     if advice := _advice(guesses.SUBCOMMAND_ADVICE, ctx, words[0]):
         return advice
-    if _path(ctx) in ("list", "get", "show"):  # as in `kubectl get nodes`
+    if command_path(ctx) in ("list", "get", "show"):  # as in `kubectl get nodes`
         root = ctx.find_root()
         assert isinstance(root.command, click.Group)
         if words[0] in ("peers", "namespaces", "status", "version"):
             return f"Use `hive {words[0]}`."
         if words[0] in ("agents", "tokens", "orgs", "members", "nodes", "claims", "config"):
             return _command_hint(root.command, root, words[0])
-    advice = guesses.VALUE_ADVICE.get(_path(ctx), "")
+    advice = guesses.VALUE_ADVICE.get(command_path(ctx), "")
     return advice.replace("{}", shlex.quote(" ".join(words)))
 
 
@@ -247,11 +261,6 @@ def _repeat(flag: str, joined: str) -> str:
 
 
 # Look-ups.
-
-
-def _path(ctx: click.Context) -> str:
-    """The command without the program's name, such as "mcp share"."""
-    return f"{_path(ctx.parent)} {ctx.command.name}".lstrip() if ctx.parent else ""
 
 
 def _options(ctx: click.Context) -> dict[str, click.Option]:
@@ -278,7 +287,7 @@ def _entry(table: Mapping[str, str], word: str) -> str:
 
 
 def _advice(tables: Mapping[str, Mapping[str, str]], ctx: click.Context, typed: str) -> str:
-    return _entry(tables.get(_path(ctx), {}), typed)
+    return _entry(tables.get(command_path(ctx), {}), typed)
 
 
 def _synonym(table: Mapping[str, str], typed: str, names: Iterable[str]) -> str:

@@ -324,8 +324,3 @@ def certificate(session: Session, case: str, output: Path) -> None:
         if not session.is_node_running():
             session.say("Run `hive up` so that other nodes can be asked.")
         click.get_current_context().exit(FAILED)
-
-
-erase.unrepeatable = ("--prefix", "--request")
-for _each in (find, export, erase, requests, decline, cases, certificate):
-    subject.add_command(_each)

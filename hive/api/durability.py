@@ -31,7 +31,6 @@ from hive.api.calls.admission import require_repeatable
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durability, Id, Timeout
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
-from hive.api.calls.idempotency import LOOK_BACK_COUNT
 from hive.api.calls.operation import Cost, Operation, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import QUEUED_WARNING
@@ -51,6 +50,7 @@ from hive.trust.records import chain_digest
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId
 
+RECENT_DELTA_COUNT: Final = 256
 RECENT_LOG_COUNT: Final = 64
 
 
@@ -141,8 +141,8 @@ async def recent_writes(
         return is_own and bool(node.writes.durability_classes(name, call.durability))
 
     def newest(head: Head) -> DeltaId | None:
-        first = max(1, head.sequence - LOOK_BACK_COUNT + 1)
-        for held in reversed(node.store.chain_slice(head.chain, first, LOOK_BACK_COUNT)):
+        first = max(1, head.sequence - RECENT_DELTA_COUNT + 1)
+        for held in reversed(node.store.chain_slice(head.chain, first, RECENT_DELTA_COUNT)):
             if held.state is not State.VOID and matches(held.delta.header):
                 return held.delta.id
         return None

@@ -25,12 +25,13 @@ import trio
 from hive.api.audit.recording import record_answer, record_failure
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
 from hive.api.calls.call import OPERATOR, Call, Caller, SharedState, agent_name, find_agent
-from hive.api.calls.mistakes import namespace_warnings, require_unambiguous, time_warnings
+from hive.api.calls.mistakes import namespace_warnings
 from hive.api.calls.offline_window import confine_to_own, own_part
 from hive.api.calls.operation import Operation, validate
 from hive.api.calls.queueing import NO_OUTBOX, OutboxUse, refusal_warnings
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.strict_interest import interest_notice
+from hive.api.calls.unclear_arguments import require_clear, require_clear_times
 from hive.api.calls.visibility import await_writes
 from hive.api.durability import acknowledge, conclude_write, require_still_allowed
 from hive.api.memories.scoping import alias_warnings, resolve_aliases, resolve_scope
@@ -357,9 +358,10 @@ class Api:
             )
         if caller.task and not caller.task.may_call(verb, found.needs):
             raise caller.task.refusal(f"call {verb}")
-        if found.destructive and isinstance(arguments, Mapping):
-            require_unambiguous(arguments)  # first, because its hint also suits a float
+        if isinstance(arguments, Mapping):
+            require_clear_times(found, arguments)  # before the types, which refuse a float
         await validate(found, arguments)
+        require_clear(found, arguments)
         if caller.token_hash or caller.rule or caller.task:
             await self._await_revocations()
         if self.node.store.is_read_only and not (found.read_only or verb in _COPYING):
@@ -448,8 +450,8 @@ class Api:
             call.warnings += filter(None, [interest_notice(call, found, resolved)])
         if found.outbox and (is_search or found.is_write) and not caller.task:
             call.warnings += refusal_warnings(self.node, caller.agent)
-        if warnings := [*time_warnings(arguments), *call.warnings]:
-            result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
+        if call.warnings:
+            result = {**result, "warnings": [*result.get("warnings", ()), *call.warnings]}
         return await conclude_write(call, found, result)
 
     async def replay(

@@ -74,4 +74,4 @@ def tags_of(value: object) -> list[str]:
     value = nested(value)
     if isinstance(value, str):
         return [tag for each in re.split("[,;|]", value) if (tag := each.strip().strip("[]'"))]
-    return [typed(tag, str, "tags[]") for tag in typed(value, list, "tags")]
+    return [typed(tag, str, "tags[]") for tag in typed(value, list, "tags") if tag != ""]

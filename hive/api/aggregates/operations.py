@@ -85,7 +85,7 @@ async def aggregate(
     if top and not by:
         raise ConfigError("`top` needs a histogram", hint="set `by` to tag, relation or time")
     filter = parse_filter(
-        call, {"tags": tags, "kinds": kinds, "since": since, "until": until}, is_read=True
+        call, {"tags": tags, "kinds": kinds, "since": since, "until": until}
     )
     node, org, budgets = call.node, call.chain.org, call.node.budgets
 

@@ -88,8 +88,8 @@ class ExportedReadLog(TypedDict):
 async def audit_log(
     call: Call,
     prefix: Prefix = "",
-    reader: Annotated[str, "Only this agent: NAME, ORG/NAME, a hex id or `operator`."] = "",
-    org: Annotated[str, "Only readers of this organisation."] = "",
+    reader: Annotated[str | None, "Only this agent: NAME, ORG/NAME, a hex id or `operator`."] = None,
+    org: Annotated[str | None, "Only readers of this organisation."] = None,
     outcome: Literal["read", "denied"] | None = None,
     since: Time | None = None,
     until: Time | None = None,
@@ -98,7 +98,7 @@ async def audit_log(
 ) -> ReadEntries:
     """List the recorded reads and denials at or below a namespace, newest first."""
     times: HistoryFilters = {"since": since, "until": until}
-    period = parse_filter(call, times, is_read=True)
+    period = parse_filter(call, times)
     since_ms, until_ms = period.since_ms or 0, period.until_ms
 
     def is_wanted(read: Read) -> bool:

@@ -1,4 +1,7 @@
-"""The filter arguments that recall, list and forget-by-filter share."""
+"""The one parser of filters. A read and a forget with the same arguments get the same filter.
+
+`unclear_arguments` has already refused a caller's empty values, so here they mean "not given".
+"""
 
 from __future__ import annotations
 
@@ -9,9 +12,9 @@ from typing import Any
 from hive.api.calls.arguments import HistoryFilters
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import checked_key, normalised
-from hive.api.calls.mistakes import where_warnings
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.times import time_of
+from hive.api.calls.where_syntax import require_own_syntax, where_warnings
 from hive.errors import ConfigError, NotFound
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.where import compile_where
@@ -21,10 +24,10 @@ from hive.trust.records import OrgRecord
 from hive.wire.ids import Inception
 
 
-def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) -> RecallFilter:
+def parse_filter(call: Call, given: HistoryFilters) -> RecallFilter:
     """Resolves names and parses times. A name that nobody has is an error, not an empty result.
 
-    In a read, `since` and `until` that name the same day, month or year mean all of it.
+    `since` and `until` that name the same day, month or year mean all of it.
     """
     if not (given or call.scope.without_kind):
         return NO_FILTER
@@ -35,7 +38,7 @@ def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) ->
     if since_ms is not None and until_ms is not None and until_ms < since_ms:
         raise ConfigError("`until` is before `since`", hint="swap them")
     since, until = given.get("since"), given.get("until")
-    if is_read and since_ms == until_ms and isinstance(since, str) and isinstance(until, str):
+    if since_ms == until_ms and isinstance(since, str) and isinstance(until, str):
         first, second = _period(since), _period(until)
         until_ms = first[1] if first and first == second else until_ms
     if (on := given.get("on")) is not None:
@@ -47,6 +50,7 @@ def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) ->
         since_ms = period[0] if since_ms is None else max(since_ms, period[0])
         until_ms = period[1] if until_ms is None else min(until_ms, period[1])
     where = compile_where(given.get("where") or {})
+    require_own_syntax(given.get("where") or {})
     call.warnings += dict.fromkeys(where_warnings(given.get("where") or {}))
     org, author = given.get("org"), given.get("author")
     return RecallFilter(
@@ -74,7 +78,7 @@ def _period(text: str) -> tuple[int, int] | None:
 
 def _time_ms(value: str | int | date | None, field: str) -> int | None:
     assert not isinstance(value, date)  # clients send it as text
-    return time_of(value, field) if isinstance(value, str) else value
+    return time_of(value, field)
 
 
 def cursor_scope(given: HistoryFilters, parsed: RecallFilter) -> RecallFilter:

@@ -31,14 +31,14 @@ from hive.wire.ids import Digest
 
 T = TypeVar("T")
 
-LOOK_BACK_COUNT: Final = 256
-"""Deltas of a log among which a memory is found again."""
-BATCH_LOOK_BACK_COUNT: Final = 16_384
-"""The same for a batch: four of the largest."""
+LOOK_BACK_COUNT: Final = 16_384
+"""Deltas of a log among which a memory is found again: four of the largest batches."""
 LOG_COUNT_MAX: Final = 8_192
 """The logs whose hashes are kept."""
 INLINE_COUNT_MAX: Final = 32
 """So many deltas are read on the event loop, because a thread would cost more."""
+BYTE_SEARCH_COUNT_MAX: Final = 16
+"""For so few hashes, a search of the bytes for each is faster than one loop over all positions."""
 _NO_MEMORY: Final = 0
 _UNREADABLE: Final = 1
 """In place of a hash. An unreadable delta may be repaired, so it matches every memory."""
@@ -126,11 +126,8 @@ class RecentWrites:
             return {}
         count = min(count, head.sequence)
         recent = (await self._tail(head, count)).hashes[-count:]
-        wanted = hashes | {_UNREADABLE}
-        if wanted.isdisjoint(recent):
-            return {}
-        numbered = enumerate(recent, head.sequence - count + 1)
-        matches = [sequence for sequence, value in numbered if value in wanted]
+        first = head.sequence - count + 1
+        matches = [first + position for position in _positions(recent, hashes | {_UNREADABLE})]
         deltas = (held for at in matches for held in self._reader.chain_slice(log, at, 1))
         return await _reading(len(matches), partial(_by_statement, self._expiry, deltas))
 
@@ -160,6 +157,21 @@ class RecentWrites:
             if 0 <= (position := held.delta.header.sequence - first) < count:  # else it is damaged
                 hashes[position] = _hash_of(self._expiry, held)
         return deltas[0].delta.header.previous if deltas else b"", hashes
+
+
+def _positions(hashes: array[int], wanted: set[int]) -> list[int]:
+    """Where the wanted hashes are, in ascending order."""
+    if len(wanted) > BYTE_SEARCH_COUNT_MAX:
+        return [position for position, value in enumerate(hashes) if value in wanted]
+    octets = hashes.tobytes()
+    found = []
+    for value in wanted:
+        pattern = array(hashes.typecode, [value]).tobytes()
+        at = -1
+        while (at := octets.find(pattern, at + 1)) >= 0:
+            if at % hashes.itemsize == 0:
+                found.append(at // hashes.itemsize)
+    return sorted(found)
 
 
 def _hash_of(expiry: Expiries, held: Held) -> int:

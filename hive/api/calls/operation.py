@@ -37,6 +37,8 @@ _REPORTS: Final = frozenset(
     }
 )
 """Besides reads, the operations whose answer is stored data."""
+_SELECTING: Final = frozenset({"cut_off_drop", "cut_off_restore", "forget", "forget_matching"})
+"""The operations that change the entries that their filters select."""
 
 
 class Cost(Enum):
@@ -92,6 +94,11 @@ class Operation:
     def returns_data(self) -> bool:
         """Whether its answer is stored data, and so warns on a node that is not current."""
         return self.is_read or self.name in _REPORTS
+
+    @cached_property
+    def selects(self) -> bool:
+        """Whether arguments such as `source` and `scope_id` select stored entries."""
+        return self.returns_data or self.name in _SELECTING
 
     @cached_property
     def reports_on_other_nodes(self) -> bool:

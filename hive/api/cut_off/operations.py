@@ -45,7 +45,9 @@ from hive.wire.ids import DeltaId, RecordId
 LIST_COUNT_MAX: Final = 1_000
 
 Ids = Annotated[Sequence[Id], Range(0, ITEM_COUNT_MAX), "Ids from `cut_off_list`."]
-Author = Annotated[str, "An agent's name or hex inception, or an expelled organisation's name."]
+Author = Annotated[
+    str | None, "An agent's name or hex inception, or an expelled organisation's name."
+]
 Everything = Annotated[bool, "All of them; needed if there is no id or filter."]
 Agent = Annotated[str, "The agent of this node that signs. Default: the home's agent."]
 
@@ -80,7 +82,7 @@ class CutOffPage(TypedDict):
 async def cut_off_list(
     call: Call,
     prefix: Prefix = "",
-    author: Author = "",
+    author: Author = None,
     restored: Annotated[bool, "Include those that were restored."] = False,
     count: Annotated[int, Range(1, LIST_COUNT_MAX)] = 100,
     cursor: Cursor = "",
@@ -104,7 +106,7 @@ async def cut_off_restore(
     call: Call,
     ids: Ids = (),
     prefix: Prefix = "",
-    author: Author = "",
+    author: Author = None,
     all: Everything = False,
     agent: Agent = "",
     dry_run: DryRun = False,
@@ -186,7 +188,7 @@ async def cut_off_drop(
     call: Call,
     ids: Ids = (),
     prefix: Prefix = "",
-    author: Author = "",
+    author: Author = None,
     all: Everything = False,
     agent: Agent = "",
     local: Annotated[bool, "Only on this node; this needs no agent."] = False,
@@ -230,7 +232,7 @@ async def _drop_everywhere(call: Call, selected: Sequence[CutOff], dry_run: bool
 
 
 async def _select(
-    call: Call, ids: Sequence[str], prefix: str, author: str, is_all: bool, *, is_restore: bool
+    call: Call, ids: Sequence[str], prefix: str, author: Author, is_all: bool, *, is_restore: bool
 ) -> tuple[list[CutOff], bool]:
     """The deltas that a request names, and whether more match.
 
@@ -268,7 +270,7 @@ def _require_text(call: Call, kept: CutOff) -> CutOff:
 async def _matching(
     call: Call,
     prefix: str,
-    author: str,
+    author: Author,
     count_max: int,
     after: Position | None = None,
     *,
@@ -278,7 +280,7 @@ async def _matching(
     def is_wanted(delta: Delta) -> bool:
         leaf = call.node.trust.chain_of(RecordId(delta.header.leaf))
         name = (leaf.name if leaf.org == call.node.own.org else leaf.org_name) if leaf else ""
-        is_author = author in ("", delta.header.author.hex(), name)
+        is_author = author in (None, delta.header.author.hex(), name)
         return is_author and (with_restored or not restored_as(call, delta))
 
     if prefix:

@@ -187,7 +187,7 @@ async def changes(
         topic = await Topic.open(call, question(query), prefix, bool(cursor), has_moved)
     only = None
     if where or key_prefix:
-        wanted = parse_filter(call, {"where": where, "key_prefix": key_prefix}, is_read=True)
+        wanted = parse_filter(call, {"where": where, "key_prefix": key_prefix})
         only = await FeedFilter.open(call, wanted, prefix, bool(cursor), has_moved)
     asks_remote_at = -math.inf if reach == "federation" else math.inf
     feed = Feed(call, prefix, count, key, at, topic, only, asks_remote_at)

@@ -88,6 +88,11 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
         if arguments.get("prefix") and arguments["prefix"] != namespace:
             raise ConfigError("`namespace` and `prefix` differ", hint="give only one of them")
         arguments["prefix"] = namespace
+    if arguments.get("scope_id", ()) is None and (operation.selects or operation.confines_ids):
+        raise ConfigError(
+            "`scope_id` is null, which would reach every user's memories",
+            hint="give the id, or leave the argument out",
+        )
     if (ids := arguments.pop("scope_id", None)) is not None:
         base = arguments.get(place) or call.default_namespace
         arguments[place] = _scoped(base, [ids] if isinstance(ids, str) else ids)

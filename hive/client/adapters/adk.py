@@ -133,7 +133,7 @@ class HiveMemoryService(BaseMemoryService):
                     "key": key_prefix_of(app_name, user_id) + id,
                     "text": text,
                     "metadata": metadata,
-                    "created_at_ms": _time_ms(entry.timestamp),
+                    "created_at_ms": _created_at(entry.timestamp),
                     "if_absent": are_events,
                 }
             elif not are_events:
@@ -160,9 +160,11 @@ def _rewinds(event: Event) -> str | None:
     return invocation
 
 
-def _time_ms(timestamp: str | None) -> int:
+def _created_at(timestamp: str | None) -> str | int:
     """0 for no date or free text, which ADK allows; the metadata keeps it either way."""
     try:
-        return max(0, round(datetime.fromisoformat(timestamp or "").timestamp() * 1_000))
+        at_ms = round(datetime.fromisoformat(timestamp or "").timestamp() * 1_000)
+        # As text, because the node takes a number from early 1970 for Unix seconds.
+        return datetime.fromtimestamp(at_ms / 1_000, UTC).isoformat() if at_ms > 0 else 0
     except ValueError:
         return 0

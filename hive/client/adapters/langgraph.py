@@ -176,7 +176,7 @@ class HiveStore(BaseStore):
         if op.limit <= 0:
             return []
         prefix = _key_prefix(op.namespace_prefix)
-        where = {"value": _with_json_numbers(op.filter)} if op.filter else None
+        where = {"$and": [*_conditions("value", _with_json_numbers(op.filter))]} if op.filter else None
         if not op.query:
             count = min(op.limit, PAGE_COUNT)
             listed = self._items.list(prefix, where=where, offset=op.offset, count=count)
@@ -285,6 +285,18 @@ class HiveStore(BaseStore):
             "created_at": datetime.fromtimestamp(memory["created_at_ms"] / 1_000, UTC),
             "updated_at": datetime.fromtimestamp(_put_at_ms(memory) / 1_000, UTC),
         }
+
+
+def _conditions(path: str, wanted: Any) -> Iterator[dict[str, Any]]:
+    """A filter with whole paths and explicit operators, so that a field may be named `in`."""
+    if not (isinstance(wanted, Mapping) and wanted):
+        yield {path: {"$eq": wanted}}
+        return
+    for name, value in wanted.items():
+        if str(name).startswith("$"):
+            yield {path: {name: value}}
+        else:
+            yield from _conditions(f"{path}.{name}", value)
 
 
 def _with_json_numbers(wanted: Any, operator: str = "") -> Any:

@@ -1,4 +1,4 @@
-"""The index lookups of a recall. Each reads a bounded number of rows, even at a hub.
+"""The index lookups of a recall. Each reads a bounded number of rows per lane, even at a hub.
 
 A *lane* holds one organisation's statements in one namespace. A *group* is the links of one lane
 that have the same relation and the same name at one end. Every limit applies within readable lanes
@@ -28,10 +28,9 @@ BATCH_COUNT: Final = 12
 PARALLEL_COUNT_MAX: Final = 24
 """Links examined between two names, in each lane."""
 NAMES_PER_TERM: Final = 8
-NAMESPACE_COUNT_MAX: Final = 32
-"""For one name or term, in each organisation."""
 RELATION_COUNT_MAX: Final = 256
 JOINED_LANE_COUNT_MAX: Final = 8
+"""With more lanes, a join reads the links between two names instead of seeking each lane."""
 ALIAS_COUNT_MAX: Final = 16
 ALIAS_STEP_COUNT_MAX: Final = 2_000
 _ENDS: Final[tuple[End, End]] = ("subject", "object")
@@ -205,15 +204,21 @@ class Lookups:
         If a name has too many relations, those that start with one of the `stems` are still found.
         """
         found: list[Group] = []
+        relations: set[tuple[str, str, End]] = set()
+        starts = (*stems, *map(str.upper, stems))
         aliases = (alias for name in names for alias in self.aliases(org, name))
         for name in islice(dict.fromkeys(aliases), 2 * ALIAS_COUNT_MAX):
             for number in self._lanes_at(name):
                 if self._lanes[number].org != org:
                     continue
-                if len(found) >= 2 * RELATION_COUNT_MAX:
-                    self.limit_count += 1
-                    return found
-                found += self._groups_at(name, number, stems)
+                is_full = len(relations) >= 2 * RELATION_COUNT_MAX
+                for group in self._groups_at(name, number, stems):
+                    relation = name, group.relation, group.end
+                    if is_full and not (relation in relations or group.relation.startswith(starts)):
+                        self.limit_count += 1
+                    else:
+                        relations.add(relation)
+                        found.append(group)
         return found
 
     def _groups_at(self, name: str, lane: int, stems: Sequence[str]) -> list[Group]:
@@ -246,11 +251,7 @@ class Lookups:
         return self._present[name]
 
     def _readable(self, numbers: Iterable[int]) -> list[int]:
-        by_org: dict[str, list[int]] = defaultdict(list)
-        for number in sorted(filter(self._lanes.get, numbers), key=self._lanes.__getitem__):
-            by_org[self._lanes[number].org].append(number)
-        self.limit_count += any(len(lanes) > NAMESPACE_COUNT_MAX for lanes in by_org.values())
-        return [number for lanes in by_org.values() for number in lanes[:NAMESPACE_COUNT_MAX]]
+        return sorted(filter(self._lanes.get, numbers), key=self._lanes.__getitem__)
 
     def links(self, group: Group) -> Iterator[Link]:
         """A group's wanted links: those that hold come first, and then the newest."""
@@ -290,19 +291,18 @@ class Lookups:
         rows, has_more = self._rows(group, SCAN_COUNT_MAX)
         self.limit_count += has_more
         far = "object" if group.end == "subject" else "subject"
-        pairs = "SELECT 1 FROM links x INDEXED BY links_by_ends WHERE x.lane = :lane"
-        sql = f"""SELECT l.row FROM json_each(:rows) j CROSS JOIN links l ON l.row = j.value
-            WHERE EXISTS ({pairs} AND x.subject = l.{far} AND x.object = :name)
-            OR EXISTS ({pairs} AND x.object = l.{far} AND x.subject = :name)"""
-        ends = [
-            {"rows": json.dumps(rows), "name": name, "lane": number}
-            for name in names
-            for number in self._lanes_at(name)
-            if self._lanes[number].org == org
-        ]
-        self.limit_count += len(ends) > JOINED_LANE_COUNT_MAX
-        results = (self._index.db.execute(sql, end) for end in ends[:JOINED_LANE_COUNT_MAX])
-        return self._load([row for (row,) in chain.from_iterable(results)])
+        found: list[int] = []
+        for name in names:
+            lanes = [number for number in self._lanes_at(name) if self._lanes[number].org == org]
+            lane = "x.lane" if len(lanes) <= JOINED_LANE_COUNT_MAX else "+x.lane"
+            pairs = f"""SELECT 1 FROM links x INDEXED BY links_by_ends
+                WHERE {lane} IN (SELECT value FROM json_each(:lanes))"""
+            sql = f"""SELECT l.row FROM json_each(:rows) j CROSS JOIN links l ON l.row = j.value
+                WHERE EXISTS ({pairs} AND x.subject = l.{far} AND x.object = :name)
+                OR EXISTS ({pairs} AND x.object = l.{far} AND x.subject = :name)"""
+            values = {"rows": json.dumps(rows), "name": name, "lanes": json.dumps(lanes)}
+            found += [row for (row,) in self._index.db.execute(sql, values)] if lanes else []
+        return self._load(found)
 
     def between(self, pairs: Iterable[tuple[str, str]]) -> list[Link]:
         """The wanted links among the newest of each lane with one of these subjects and objects."""
@@ -314,7 +314,10 @@ class Lookups:
             AND {_is_shown("?", self._has_hidden)} ORDER BY hlc DESC LIMIT {PARALLEL_COUNT_MAX}"""
         rows: list[int] = []
         for subject, object in pairs:
-            for number in self._lanes_at(subject):
+            lanes = self._lanes_at(subject)
+            if len(lanes) > JOINED_LANE_COUNT_MAX:
+                lanes = list(filter(set(self._lanes_at(object)).__contains__, lanes))
+            for number in lanes:
                 stamps = self._first_hlc, self._last_hlc, self._expired_hlc(number)
                 values = subject, object, number, *stamps
                 rows += [row for (row,) in self._index.db.execute(sql, values)]

@@ -255,7 +255,10 @@ class PathSearch:
         return discount
 
     def _expand(self, path: Path) -> int:
-        """Queues the next steps and counts them. A further organisation gets a new queue."""
+        """Queues the next steps. A further organisation gets a new queue.
+
+        It counts their readings, so one relation in many namespaces does not use up the budget.
+        """
         if path.links:
             last = path.links[-1]
             names = self._lookups.aliases(last.origin.org, path.groups[-1].far_end(last))
@@ -280,7 +283,7 @@ class PathSearch:
             steps = self._first_steps(path)
         for step in steps:
             self._push(step, 0)
-        return len(steps)
+        return len({step.reading for step in steps})
 
     def _first_steps(self, start: Path) -> list[Path]:
         groups = self._lookups.groups(start.orgs[0], [start.start.name], self._question.stems)

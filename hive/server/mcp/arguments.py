@@ -9,8 +9,9 @@ What a host sends, and what it means in every profile:
 - `null` or `"null"` for an optional argument: Absent. In `core` and `full`, null clears `metadata`
   and `confidence` in an update, and `"null"` stays text in a text argument other than `key`,
   `key_prefix` and `cursor`.
-- `""` for a filter, number, list, time or `key`: Absent. An empty `scope_id`, or any empty filter
-  in a forget, is an error: ignoring it would reach more than was meant.
+- `""` for a filter, number, list, time, tag or `key`: Absent. An empty `scope_id` is an error, and
+  so are an empty filter and a null `scope_id` in a forget by filter. Ignoring them would reach more
+  than was meant.
 - `"5"`, `5.0`, `"true"`, `"[\"a\"]"`, `"{\"n\": 1}"`: The number, flag, list or object that the
   argument needs. Text arguments stay text, as does `scope_id`.
 - One value for a list: A list of it. Commas separate tags, kinds and ids, but not names.
@@ -110,6 +111,21 @@ def is_absent(schema: Schema, value: Any) -> bool:
     if value is None or (value == "null" and not is_free_text):
         return "null" not in options or value is not None
     return value == "" and not is_free_text
+
+
+def without_empty_labels(arguments: dict[str, Any]) -> dict[str, Any]:
+    """Drops an empty key and empty tags and kinds, also from the items of a batch."""
+    kept = dict(arguments)
+    if kept.get("key") in ("", "null"):
+        del kept["key"]
+    for name in ("tags", "kinds"):
+        if isinstance(labels := kept.get(name), list) and "" in labels:
+            kept[name] = [label for label in labels if label != ""]
+            if not kept[name]:  # in an update, an empty list would clear the tags
+                del kept[name]
+    if isinstance(items := kept.get("items"), list):
+        kept["items"] = [without_empty_labels(x) if isinstance(x, dict) else x for x in items]
+    return kept
 
 
 def is_blank(value: Any) -> bool:
