@@ -113,14 +113,16 @@ class Time(_Checked):
 class Moment(Time):
     """A `Time` for an operation that takes a number."""
 
-    def convert(self, value: Any, param: Any, ctx: Any) -> int:
-        """Returns milliseconds since the Unix epoch."""
+    def convert(self, value: Any, param: Any, ctx: Any) -> int | str:
+        """Returns milliseconds since the Unix epoch, or ISO 8601 for a time in early 1970."""
+        from hive.api.calls.times import time_argument
+
         if isinstance(value, int):
             return value
         moment_ms = self._milliseconds(super().convert(value, param, ctx), param, ctx)
         if moment_ms < 0:
             self._refuse(value, "times before 1970 cannot be stored", param, ctx)
-        return moment_ms
+        return time_argument(moment_ms)
 
 
 def next_page_options(cursor: str) -> str:

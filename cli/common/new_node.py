@@ -100,7 +100,6 @@ def check_listen(
     *,
     is_up: bool,
     proxy: str = "",
-    is_dry_run: bool = False,
 ) -> None:
     """Refuses --up for a node that could not listen, or could reach none of `peers`.
 
@@ -118,7 +117,7 @@ def check_listen(
         return  # nor with settings that were written first
     host, port = parse_address(listen)
     if is_up:
-        require_bindable(session, listen, is_dry_run=is_dry_run)
+        require_bindable(session, listen)
     hosts = [parse_seed(each)[0] for each in peers]
     if (via := proxy_before_home(proxy)) and any(map(via.is_used_for, hosts)):
         return  # connections to the proxy do not leave from the listen address
@@ -133,11 +132,8 @@ def check_listen(
         session.say(f'Note: {problem}. Set listen = "{wanted}" in config.toml before `hive up`.')
 
 
-def require_bindable(session: Session, listen: str, *, is_dry_run: bool = False) -> None:
-    """Raises `ConfigError` unless the home's node could listen there, after a restart if it runs.
-
-    A dry run only warns of a port in use, which may be free by the time of the real run.
-    """
+def require_bindable(session: Session, listen: str) -> None:
+    """Raises `ConfigError` unless the home's node could listen there after a restart."""
     from hive.addresses import parse_address
     from hive.node.home import Home
     from hive.node.network.reachability import bind_failure
@@ -148,9 +144,7 @@ def require_bindable(session: Session, listen: str, *, is_dry_run: bool = False)
         settings = home.settings()
         if port in (settings.udp_port, settings.tls_port):  # the restart frees it
             failure = bind_failure((host, 0))
-    if failure and is_dry_run and not bind_failure((host, 0)):
-        warn(f"the real run needs another --listen, unless {listen} is free by then: {failure}")
-    elif failure:
+    if failure:
         hint = "pass --listen with a free port and an address of this machine"
         raise ConfigError(f"cannot listen on {listen}: {failure}", hint=hint)
 

@@ -12,7 +12,8 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
-from hive.errors import HiveError
+from hive.client.previews import preview
+from hive.errors import HiveError, Refused
 
 from ..common.session import Session
 from .show import content_of
@@ -33,19 +34,28 @@ class ForgetCalls:
     texts: dict[str, str] = field(default_factory=dict)
     """By id, the content of the entries that were looked up."""
     knows_other_nodes: bool = False
+    blocked: Refused | None = None
+    """What a dry run has found that the real call would fail with."""
     _is_prepared: bool = False
 
     def __call__(self, verb: str, **arguments: Any) -> dict[str, Any]:
         arguments |= self.options
         with self.session.client() as client:
             if self.session.is_json:
-                return self.session.note_warnings(verb, client.call(verb, **arguments))
+                return self.session.note_warnings(verb, self._send(client, verb, arguments))
             if not (arguments.get("dry_run") or self._is_prepared):
                 self._prepare(client, arguments)
-            done = self.session.note_warnings(verb, client.call(verb, **arguments))
+            done = self.session.note_warnings(verb, self._send(client, verb, arguments))
             for name in ("targets", "left") if done["dry_run"] else ("left",):
                 self._look_up(client, _without_text(done.get(name, [])))
             return done
+
+    def _send(self, client: Client, verb: str, arguments: dict[str, Any]) -> dict[str, Any]:
+        if not arguments.get("dry_run"):
+            return client.call(verb, **arguments)
+        plan, blocked = preview(client.call, verb, **arguments)
+        self.blocked = self.blocked or blocked
+        return plan
 
     def _prepare(self, client: Client, arguments: Mapping[str, Any]) -> None:
         """Runs before the first call that erases. The report lists only the first targets."""
@@ -55,7 +65,7 @@ class ForgetCalls:
         self._look_up(client, arguments.get("ids", ()))
         may_take_links = arguments.get("links") or arguments.get("scope_id")
         if may_take_links and "key" not in arguments and not self.texts:
-            plan = client.call("forget_matching", **{**arguments, "dry_run": True})
+            plan, _ = preview(client.call, "forget_matching", **arguments)
             self._look_up(client, _without_text(plan["targets"]))
 
     def _look_up(self, client: Client, ids: Iterable[str]) -> None:

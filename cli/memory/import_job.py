@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import click
 
-from hive.errors import ConfigError, StateError
+from hive.client.previews import is_blocked
+from hive.errors import Refused, ConfigError, StateError
 from hive.node.layout import CONFIG_FILE
 from hive.node.ownership import require_owner
 
@@ -70,6 +71,8 @@ class Outcome(NamedTuple):
     """Set in a dry run."""
     file_name: str = ""
     """Set if the places begin with the name of a source, which stands for this file."""
+    blocked: Refused | None = None
+    """What a dry run has found that the import would fail with. Raise it after the report."""
 
     def emit(
         self, session: Session, data: Mapping[str, Any], what: str, rest: Mapping[str, int]
@@ -390,14 +393,20 @@ def _require_places(documents: Sequence[Document], places: Sequence[str]) -> Non
 def _previewed(importers: Sequence[Importer], doubt: str) -> Outcome:
     report = _total(importer.preview.counts() for importer in importers)
     examples: dict[str, list[str]] = {}
+    blocked = None
     for importer in importers:
-        importer.check_dry_run()
+        try:
+            importer.check_dry_run()
+        except Refused as error:
+            if not is_blocked(error):
+                raise
+            blocked = blocked or error
         report.warnings += importer.warnings
         report.missing_sources += importer.missing_sources
         examples = importer.preview.examples() | examples
     if doubt:
         report.warnings.append(f"{doubt}; this needs a confirmation or `--yes`")
-    return Outcome(report, {}, examples)
+    return Outcome(report, {}, examples, blocked=blocked)
 
 
 def _total(reports: Iterable[Report]) -> Report:

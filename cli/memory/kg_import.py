@@ -210,3 +210,5 @@ def _report(
     for reason, times in report.left_out.items():
         session.say(f"Left out: {reason} ({times:,})")
     outcome.emit(session, data, what, rest)
+    if outcome.blocked:
+        raise outcome.blocked

@@ -7,6 +7,8 @@ from typing import Any, Final
 
 import click
 
+from hive.client.previews import preview
+
 from ..common.command import command, group
 from ..common.flags import refuse_empty
 from ..common.inputs import DELTA_ID
@@ -100,7 +102,10 @@ def drop(session: Session, yes: bool, **options: Any) -> None:
     """
     wanted = _given(options)
     must_ask = not (yes or options["ids"] or options["dry_run"])
-    done = session.call("cut_off_drop", **(wanted | {"dry_run": True} if must_ask else wanted))
+    if must_ask:
+        done, _ = preview(session.call, "cut_off_drop", **wanted)
+    else:
+        done = session.call("cut_off_drop", **wanted)
     if must_ask and done["entries"]:
         session.confirm(f"Permanently erase {len(done['entries'])} cut-off entries?")
         signing = {name: wanted[name] for name in ("agent", "local") if name in wanted}

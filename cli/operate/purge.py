@@ -26,11 +26,11 @@ def purge(session: Session, dry_run: bool, yes: bool) -> None:
     foreign = session.call("foreign_data")["namespaces"]
     listing = "\n".join(f"{name}: {entries(count)}" for name, count in foreign.items())
     home = Home(session.home)
-    if foreign and dry_run and session.is_node_running():
-        session.say("warning: the node runs, so the real run needs `hive down` first")
+    if foreign and session.is_node_running():
+        if dry_run:
+            session.say(listing)
+        raise StateError("the node is running", hint="stop it first: `hive down`")
     if foreign and not dry_run:
-        if session.is_node_running():
-            raise StateError("the node is running", hint="stop it first: `hive down`")
         if not yes:
             session.confirm(f"{listing}\nDelete these namespaces from this node?")
         compact(home, without=tuple(foreign))

@@ -14,6 +14,7 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.audit import is_read_log
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Head, Held, State
+from hive.memory.erasure.subject_requests import has_only_requests
 from hive.memory.projects import has_own_records
 from hive.memory.proofs.bundle import (
     DELTA_COUNT_MAX,
@@ -169,7 +170,7 @@ def _below(reader: StoreReader, namespace: str | None) -> list[str]:
     if namespace is None:
         return []
     names = reader.namespaces(namespace, namespace) if namespace else ()
-    return [name for name in names if not has_own_records(name)]
+    return [n for n in names if not (has_own_records(n) or has_only_requests(reader, n))]
 
 
 async def _bundle(node: Node, deltas: Sequence[Delta]) -> bytes:

@@ -386,6 +386,7 @@ class Api:
         if caller.preparation:  # the node cannot sign for this agent later
             outbox = NO_OUTBOX
         call = Call(self.node, self._shared, caller, agent, found.read_only, outbox)
+        call.allows_blocked = named.pop("allow_blocked", False)
         began(call)
         gate = ReadGate(call, found, arguments, is_last_attempt=is_last_attempt)
         try:

@@ -67,12 +67,10 @@ async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
             f"node {call.node.own.name} is a voter, and its new identity could not vote",
             hint="remove it with `hive governance voters --voter NODE`, and add it back afterwards",
         )
-    if dry_run:
-        if node.address:
-            call.warnings.append("the node runs, so the real run needs `hive down` first")
-        return report
     if node.address:
         raise StateError("the node is running", hint="stop it first: `hive down`")
+    if dry_run:
+        return report
     if not await take_new_identity(node, is_online=True):
         raise TransportError(
             f"no issuer granted node {call.node.own.name} a new identity",

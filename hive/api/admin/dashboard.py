@@ -12,6 +12,7 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Hit, NamespaceCount, Recollection
 from hive.api.calls.schema import Range
 from hive.api.charters import org_names
+from hive.api.memories.scoping import internal_namespaces
 from hive.api.memories.reading import Count, recollection, taxonomy
 from hive.errors import StateError
 from hive.node.monitoring import status
@@ -114,7 +115,7 @@ async def dashboard_summary(call: Call) -> View:
 @operation(read_only=True, cost=Cost.STORE)
 async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Count = 20) -> Found:
     """Search everything that this node stores. Unlike `recall`, it needs no agent."""
-    call.scope = CallScope(prefix, hides_own_records=True)
+    call.scope = CallScope(prefix, is_internal=internal_namespaces(call))
     text, namespaces = question(text), call.namespaces(prefix)
     if not (namespaces and text.strip()):
         return {"memories": []}
@@ -129,7 +130,7 @@ async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Co
 @operation(read_only=True, cost=Cost.STORE)
 async def dashboard_namespaces(call: Call, prefix: Prefix = "") -> Namespaces:
     """List up to 1,000 namespaces with their counts, holders, regions and retention."""
-    call.scope = CallScope(prefix, hides_own_records=True)
+    call.scope = CallScope(prefix, is_internal=internal_namespaces(call))
     node, names, tree = call.node, org_names(call.node), await taxonomy(call, prefix)
 
     def view(counted: NamespaceCount) -> NamespaceView:

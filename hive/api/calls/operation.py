@@ -25,6 +25,11 @@ H = TypeVar("H", bound=Handler)
 _AGENT: Final = compile_type(
     Annotated[str | None, "The agent to act as. Only the operator may name another than itself."]
 )
+_ALLOW_BLOCKED: Final = compile_type(
+    Annotated[bool, "With `dry_run`: do not fail for a needed approval or an outage."]
+)
+_PLANNED: Final = frozenset({"cut_off_drop", "forget", "forget_matching", "link_many"})
+"""The operations whose dry run also serves to plan the real call."""
 _ABOUT_OTHER_NODES: Final = frozenset(
     {"doctor", "governance_status", "peer_tree", "peers", "policy_pending", "subject_requests"}
 )
@@ -156,6 +161,8 @@ class Operation:
             fields |= _fields_of(Queueing)
         if self.is_write and self.name.endswith("_many"):
             fields |= _fields_of(Dated)
+        if self.name in _PLANNED:
+            fields["allow_blocked"] = _ALLOW_BLOCKED
         return object_type(fields | ({"agent": _AGENT} if self.agents else {}), required)
 
     @cached_property

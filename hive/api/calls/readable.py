@@ -63,7 +63,7 @@ class ReadableNamespaces:
         return self._listed(self.prefix) if self.few is None else self.few
 
     def among(self, names: Iterable[str]) -> list[str]:
-        inside = (name for name in names if covers_namespace(self.prefix, name))
+        inside = (name for name in names if self._call.scope.covers(self.prefix, name))
         return self._call.readable_among(inside, as_agent=self._as_agent)
 
     def __contains__(self, name: object) -> bool:
@@ -76,8 +76,9 @@ class ReadableNamespaces:
         return [
             name
             for prefix in self._call.node.key_order.prefixes()
-            if covers_namespace(prefix, self.prefix) or covers_namespace(self.prefix, prefix)
-            for name in self._listed(max(prefix, self.prefix, key=len), 1)
+            for tree in self._call.scope.trees(self.prefix)
+            if covers_namespace(prefix, tree) or covers_namespace(tree, prefix)
+            for name in self._listed(max(prefix, tree, key=len), 1)
         ]
 
     # The graph.

@@ -74,6 +74,7 @@ class Erasure:
             with self._recording(f"cannot forget in {namespace}"):
                 await self._call.check(namespace, (draft,))
                 await require_storable(self._call, namespace, (draft,))
+                self._call.require_no_outage(namespace)
                 is_held = decide(self._call, Kind.FORGET, namespace).effect == APPROVAL
                 outcome = "awaiting_approval" if is_held else "forgotten"
             self.outcomes |= dict.fromkeys(getattr(draft.body, "targets", ()), outcome)

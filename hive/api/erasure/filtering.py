@@ -41,25 +41,6 @@ MEMORY_KINDS: Final = (Kind.MEMORY, Kind.SUPERSEDE)
 GRAPH_KINDS: Final = (Kind.LINK, Kind.ENTITY)
 
 
-def require_no_empty(filters: Mapping[str, Any]) -> None:
-    """A read ignores an empty filter. A forget would then erase more than was meant."""
-    for name, value in filters.items():
-        is_blank = name == "contains" and isinstance(value, str) and not value.strip()
-        is_empty = value in ("", [], (), {}) or (isinstance(value, list | tuple) and "" in value)
-        if is_blank or is_empty or (name == "where" and _excludes_nothing(value)):
-            raise ConfigError(
-                f"the filter `{name}` is empty, which is no filter at all; nothing was erased",
-                hint="give it a value, or leave it out",
-            )
-
-
-def _excludes_nothing(where: object) -> bool:
-    """Whether a `where` has `$nin` with an empty list, which every memory meets."""
-    if isinstance(where, Mapping):
-        return where.get("$nin") in ([], ()) or any(map(_excludes_nothing, where.values()))
-    return isinstance(where, list | tuple) and any(map(_excludes_nothing, where))
-
-
 async def stored_versions(call: Call, held: Held) -> list[Held]:
     """The versions in logs, oldest first. A cut-off delta stands alone."""
     stored = filter(None, await paced_map(call.get, await version_ids(call, held)))

@@ -38,6 +38,8 @@ from hive.memory.erasure.subject_requests import (
     ENTRY_COUNT_MAX,
     KEY_COUNT_MAX,
     LOOKUP_BYTES,
+    REPLY_KIND,
+    REQUEST_KIND,
     Reply,
     RequestPart,
     reference_to,
@@ -58,8 +60,6 @@ from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import RecordId, digest
 from hive.wire.schema import Record
 
-REQUEST_KIND: Final = "hive.subject-request"
-REPLY_KIND: Final = "hive.subject-reply"
 _CANDIDATE_COUNT_MAX: Final = 4_096
 _PIECE_COUNT_MAX: Final = 64
 _PADDING_BYTES: Final = 64

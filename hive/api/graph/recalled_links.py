@@ -48,13 +48,17 @@ def read_links(
     request: LinkRequest,
     on_hits: Iterable[Mark],
     own_org: str,
+    trees: Sequence[str],
 ) -> tuple[RecalledLinks, LinkEvidence]:
-    """Links have no tags, kind, source, metadata or key, so such a filter matches none."""
+    """The links at or below one of the `trees`.
+
+    Links have no tags, kind, source, metadata or key, so such a filter matches none.
+    """
     filter, view = asked.filter, reader.view
     needs_fields = filter.tags or filter.kinds or filter.where or filter.key_prefix
     if needs_fields or filter.source is not None or not (request.limit and view.has_links):
         return RecalledLinks(), {}
-    wanted = _link_filter(asked, own_org if request.exclude_disputed else "")
+    wanted = _link_filter(asked, trees, own_org if request.exclude_disputed else "")
     lookups = Lookups(view, wanted, reader.now_ms)
     question = Question(asked.text, WORD_MODEL)
     chosen = choose_links(
@@ -88,12 +92,12 @@ def _more_links(groups: Iterable[tuple[str, str]], links: Sequence[LinkView]) ->
     ]
 
 
-def _link_filter(asked: Recall, undisputed_by: str) -> LinkFilter:
+def _link_filter(asked: Recall, trees: Sequence[str], undisputed_by: str) -> LinkFilter:
     filter = asked.filter
 
     def accepts_lane(lane: Lane) -> bool:
         is_wanted_org = not filter.orgs or bytes.fromhex(lane.org) in filter.orgs
-        return is_wanted_org and covers_namespace(asked.prefix, lane.namespace)
+        return is_wanted_org and any(covers_namespace(tree, lane.namespace) for tree in trees)
 
     authors = frozenset(author.hex() for author in filter.authors)
     return LinkFilter(accepts_lane, authors, filter.since_ms, filter.until_ms, undisputed_by)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import cache
 from typing import Any
 
 from hive.api.calls.arguments import require_namespace
@@ -10,7 +11,10 @@ from hive.api.calls.call import Call, CallScope
 from hive.api.calls.operation import Operation
 from hive.errors import ConfigError
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
-from hive.memory.projects import Project
+from hive.memory.erasure.subject_requests import has_only_requests
+from hive.memory.parts import is_adapter_namespace
+from hive.memory.projects import Project, has_own_records
+from hive.memory.sharing import Role
 from hive.memory.scopes import segment_of
 from hive.node.config import NodeConfig
 from hive.node.hosts.aliases import alias_notice, hidden_namespaces, is_hidden, real_namespace
@@ -98,6 +102,9 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
         arguments[place] = _scoped(base, [ids] if isinstance(ids, str) else ids)
     if project and place == "prefix" and _spans_two_trees(project, arguments):
         project, arguments[place] = project._replace(is_exclusive=True), ""
+    is_listing = place == "prefix" or operation.name == "log"
+    is_local = arguments.get("reach", "local") == "local"
+    follows_project = place == "prefix" and operation.is_read and is_local
     call.scope = CallScope(
         arguments.get(place) or "",
         base if operation.is_read else "",
@@ -105,7 +112,8 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
         ids is not None,
         project,
         naming=Naming(arguments[place], named_at_ms) if is_named else IMPLICIT,
-        hides_own_records=place == "prefix" or operation.name == "log",
+        is_internal=internal_namespaces(call) if is_listing else None,
+        moved_to=present_name(call, arguments.get(place) or "") if follows_project else "",
     )
     # Not for `forget_matching`, which must still refuse a call without any filter.
     if place == "prefix" and call.caller.task and operation.read_only:
@@ -113,6 +121,27 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
     if not operation.place:
         arguments.pop(place, None)
     return arguments
+
+
+def internal_namespaces(call: Call) -> Callable[[str], bool]:
+    """The test of whether a namespace has hive's records about projects or subject requests."""
+    store = call.node.store
+    return cache(lambda name: has_own_records(name) or has_only_requests(store, name))
+
+
+def present_name(call: Call, name: str) -> str:
+    """Where a project's memories are now, if `name` is or is below its former private namespace.
+
+    Otherwise it is empty. The items of adapters do not move with a project.
+    """
+    layouts = [layout for layout in call.node.relocator.layouts if layout.root_of(name)]
+    if len(layouts) != 1 or is_adapter_namespace(name):
+        return ""
+    (layout,) = layouts
+    if layout.role_of(name) is not Role.EARLIER or layout.is_joint(name):
+        return ""
+    present = layout.in_home(name)
+    return present if is_namespace(present) and not covers_namespace(name, present) else ""
 
 
 def _spans_two_trees(project: Project, arguments: Mapping[str, Any]) -> bool:

@@ -263,7 +263,7 @@ class Feed:
         call = self.call
         names = {held.delta.header.namespace for held in batch}
         names = {
-            name for name in names if covers_namespace(self.prefix, name) and call.may_read(name)
+            name for name in names if call.scope.covers(self.prefix, name) and call.may_read(name)
         }
         readable = [held for held in batch if held.delta.header.namespace in names]
         readable = [held for held in readable if held.delta.header.kind != Kind.READS]

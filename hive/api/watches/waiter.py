@@ -134,8 +134,11 @@ class Waiter:
         self._version = rights_version(call)
 
     def _readable_prefixes(self) -> tuple[str, ...]:
+        trees = self.call.scope.trees(self._prefix)
+        return tuple(prefix for tree in trees for prefix in self._readable_in(tree))
+
+    def _readable_in(self, watched: str) -> tuple[str, ...]:
         call = self.call
-        watched = self._prefix
         if call.sees_everything:
             return (watched,)
         chain = call.agent_chain

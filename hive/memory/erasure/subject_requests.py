@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Final
+from typing import Annotated, Final, Protocol
 
+from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.bodies import content_of, parse_body_untrusted
+from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.log import Head, Held
 from hive.memory.erasure.terms import TERM_BYTES_MAX
 from hive.trust.crypto.secrets_at_rest import NONCE_BYTES
 from hive.wire.codec import Array, Flag, Integer, Octets
-from hive.wire.ids import DIGEST_BYTES
+from hive.wire.ids import DIGEST_BYTES, Digest
 from hive.wire.schema import Record, record
 
 SEGMENT: Final = "subject-requests"
 """Ends the name of the namespaces in which requests and replies travel."""
+REQUEST_KIND: Final = "hive.subject-request"
+REPLY_KIND: Final = "hive.subject-reply"
 ENTRY_COUNT_MAX: Final = 512
 """The most entries in one memory. A larger request is split over several."""
 KEY_COUNT_MAX: Final = 8
@@ -52,3 +57,36 @@ class Reply(Record):
 def reference_to(delta: Delta) -> bytes:
     """Two bytes of the id, which let a holder look it up, and half of the blinded id."""
     return (delta.id[:LOOKUP_BYTES] + delta.blinded_id)[:_REFERENCE_BYTES]
+
+
+class Logs(Protocol):
+    """What `has_only_requests` reads of a store."""
+
+    def heads(self, namespace: str, count_max: int | None = None) -> tuple[Head, ...]: ...
+
+    def chain_slice(self, chain: Digest, first: int, count_max: int) -> tuple[Held, ...]: ...
+
+
+def has_only_requests(logs: Logs, namespace: str) -> bool:
+    """Whether requests travel in the namespace, and users keep nothing of their own there.
+
+    A user may have chosen the same name. Each log is judged by its first and its last entry.
+    """
+    if not namespace.endswith(f"/{SEGMENT}"):
+        return False
+    ends = [
+        held.delta
+        for head in logs.heads(namespace)
+        for sequence in (1, head.sequence)
+        for held in logs.chain_slice(head.chain, sequence, 1)
+        if held.delta.body and held.delta.header.kind not in (Kind.FORGET, Kind.READS)
+    ]
+    return bool(ends) and all(map(_has_message_kind, ends))
+
+
+def _has_message_kind(delta: Delta) -> bool:
+    try:
+        content = content_of(parse_body_untrusted(delta.header.kind, delta.body))
+    except MalformedFrame:
+        return False
+    return content is not None and content.kind in (REQUEST_KIND, REPLY_KIND)

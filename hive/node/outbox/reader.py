@@ -49,12 +49,15 @@ class OutboxReader(MemoryReader):
         is_visible: Callable[[Queued], bool],
         is_left_behind: Callable[[bytes, str], bool] = lambda id, prefix: False,
         replaced_from: Callable[[str], Iterable[bytes]] = lambda namespace: (),
+        trees: Callable[[str], Iterable[str]] = lambda prefix: (prefix,),
     ) -> None:
         """`is_left_behind` is true if a read of the prefix finds a write's memory elsewhere.
 
         `replaced_from` gives the stored versions elsewhere that a namespace's writes replace.
+        `trees` gives the prefixes that a read of one prefix covers.
         """
         super().__init__(node)
+        self._trees = trees
         self._replaced_from = replaced_from
         self._is_left_behind = is_left_behind
         self._outbox, self.outdated = node.outbox, node.outbox.changed
@@ -141,12 +144,13 @@ class OutboxReader(MemoryReader):
         hidden, queued = set(self.forgets), list[Held]()
         if wanted.as_of_ms is not None:  # a queued write is later than any time in the past
             return hidden, queued
-        for id, family in (await self._families.all(prefix)).items():
-            first, life = family.writes[0] if family.writes else None, family.life
-            if first and first.id == id and covers_namespace(prefix, first.write.namespace):
-                shown = life.listed(wanted, family.invalidations)
-                hidden.update(set(family.stored.stored_ids).difference(shown))
-                queued += [self.writes[id].held for id in shown if id in self.writes]
+        for tree in self._trees(prefix):
+            for id, family in (await self._families.all(tree)).items():
+                first = family.writes[0] if family.writes else None
+                if first and first.id == id and covers_namespace(tree, first.write.namespace):
+                    shown = family.life.listed(wanted, family.invalidations)
+                    hidden.update(set(family.stored.stored_ids).difference(shown))
+                    queued += [self.writes[id].held for id in shown if id in self.writes]
         if not wanted.include_superseded:
             queued = [held for held in queued if not self._is_left_behind(held.delta.id, prefix)]
             for namespace in {held.delta.header.namespace for held in queued}:

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from hive.api.erasure.certificates import verify_certificate
-from hive.api.erasure.requests import REPLY_KIND
+from hive.memory.erasure.subject_requests import REPLY_KIND
 from hive.errors import ConfigError, NotFound, Refused, StateError
 from hive.federation.governance_files import CharterFile
 from hive.memory.deltas.expiry import expires_at_ms
