@@ -150,7 +150,7 @@ def _emit_written(session: Session, done: dict[str, Any]) -> None:
 def _checked(options: dict[str, Any]) -> dict[str, Any]:
     """Validates the options given, to report common mistakes before the store is opened."""
     start, end = options["valid_from_ms"], options["valid_until_ms"]
-    if start and end and end <= start:
+    if isinstance(start, int) and isinstance(end, int) and 0 < end <= start:
         raise click.BadParameter("it expires before it becomes valid", param_hint="--valid-until")
     checked_label(options["source"] or "", "the source", SOURCE_BYTES_MAX)
     checked_tags(options["tags"])

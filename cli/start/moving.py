@@ -135,7 +135,7 @@ def _move(
         check_listen, session, options.listen, offer.addresses, is_up=True, proxy=options.proxy
     )
     if options.is_dry_run:
-        check_address(is_dry_run=True)
+        check_address()
         session.emit({"dry_run": True, **_report(plan, switch)}, "Nothing was changed.")
         return
     if not options.is_confirmed:

@@ -174,6 +174,7 @@ class ForgetOptions(Place, Queueing, total=False):
 
     reason: str
     dry_run: bool
+    allow_blocked: bool
 
 
 class ForgetKeyOptions(ForgetOptions, total=False):

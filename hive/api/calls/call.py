@@ -17,7 +17,7 @@ import trio
 from hive.api.calls.admission import require_repeatable, require_storable
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, digits_of, require_namespace
 from hive.api.calls.cursors import Cursors
-from hive.api.calls.drafts import refused, written
+from hive.api.calls.drafts import approval_needed, refused, written
 from hive.api.calls.idempotency import LogLocks, RecentWrites
 from hive.api.calls.journal import EarlierWrites, WriteJournal
 from hive.api.calls.queueing import (
@@ -137,16 +137,26 @@ class CallScope:
     without_kind: str = ""
     """A kind of memory that its filters leave out."""
     naming: Naming = IMPLICIT
-    hides_own_records: bool = False
-    """Leaves out hive's own records about projects, unless `name` is their namespace."""
+    is_internal: Callable[[str], bool] | None = None
+    """Tests for the namespaces of hive's own records, which are left out unless `name` is one."""
+    moved_to: str = ""
+    """In a read by a project's former private name: the namespace that it has now."""
+
+    def trees(self, prefix: str) -> tuple[str, ...]:
+        """The prefixes that a read of `prefix` covers."""
+        return (prefix, self.moved_to) if self.moved_to and prefix == self.name else (prefix,)
+
+    def covers(self, prefix: str, namespace: str) -> bool:
+        """Whether a read of `prefix` covers the namespace."""
+        return any(covers_namespace(tree, namespace) for tree in self.trees(prefix))
 
     @property
     def has_hidden_namespaces(self) -> bool:
-        return bool(self.base or self.project or self.excluded or self.hides_own_records)
+        return bool(self.base or self.project or self.excluded or self.is_internal)
 
     def hides(self, namespace: str) -> bool:
         """Whether the namespace belongs to another scope or project, or to hive itself."""
-        if self.hides_own_records and has_own_records(namespace) and namespace != self.name:
+        if self.is_internal and namespace != self.name and self.is_internal(namespace):
             return True
         if self.project and self.project.hides(namespace):
             return True
@@ -300,6 +310,8 @@ class Call:
         self._stored_memories = MemoryReader(node)
         self._reader: OutboxReader | None = None
         self.scope = _NO_SCOPE
+        self.allows_blocked = False
+        """Whether a dry run succeeds although the real call would need an approval or a contact."""
         self.warnings: list[str] = []
         """Added to the result, whose type must then extend `Warned`."""
         self.disclosed: dict[str, list[bytes]] = {}
@@ -478,7 +490,8 @@ class Call:
         if not (scope.has_hidden_namespaces or accepts):
             return listed(prefix, count_max, ())
         found: set[str] = set()
-        for tree, omitted in scope.branches(prefix):
+        branches = [branch for root in scope.trees(prefix) for branch in scope.branches(root)]
+        for tree, omitted in branches:
             count = count_max
             while True:
                 names = listed(tree, count, omitted)
@@ -528,11 +541,10 @@ class Call:
 
         def is_left_behind(id: bytes, prefix: str) -> bool:
             beside = self.node.relocator.hidden_beside(id)
-            return bool(beside) and covers_namespace(prefix, beside) and may_read(beside)
+            return bool(beside) and self.scope.covers(prefix, beside) and may_read(beside)
 
-        return OutboxReader(
-            self.node, is_visible, is_left_behind, self.node.relocator.hidden_by_queued
-        )
+        hidden = self.node.relocator.hidden_by_queued
+        return OutboxReader(self.node, is_visible, is_left_behind, hidden, self.scope.trees)
 
     def read_as_agent(self) -> None:
         """Hides other agents' queued writes, also from the operator."""
@@ -740,21 +752,24 @@ class Call:
             await trio.lowlevel.checkpoint()
 
     async def check_dry_run(self, placed: Iterable[tuple[str, Draft]], **options: bool) -> None:
-        """Ends a dry run of these writes: raises what `write` would, and changes nothing.
-
-        It only warns of an approval, which the real call requests, and of an outage, which may
-        have ended by then.
-        """
+        """Ends a dry run of these writes: raises what `write` would, and changes nothing."""
+        held_back = []
         for namespace, drafts in _by_namespace(placed).items():
             await self.check(namespace, drafts, **options)
-            if not self._allowed:
-                self.warnings.append(f"the policy of {namespace} would hold this for approval")
+            held_back += [] if self._allowed else [namespace]
             if self.node.is_copy or not self.may_queue:
                 await require_storable(self, namespace, drafts)
-            if not self.may_queue and (refusal := outage_refusal(self, namespace)):
-                error = refused(Declined(with_nodes(self.node, refusal, namespace)))
-                self.warnings.append(f"this node cannot write in {namespace} now: {error}")
+            if not self.allows_blocked:
+                self.require_no_outage(namespace)
             await trio.lowlevel.checkpoint()
+        for namespace in () if self.allows_blocked else held_back:
+            if not (self.may_queue and outage_refusal(self, namespace)):  # or else it is queued
+                raise approval_needed(namespace)
+
+    def require_no_outage(self, namespace: str) -> None:
+        """For a dry run: raises `Refused` if a write could be neither stored nor queued now."""
+        if not self.may_queue and (refusal := outage_refusal(self, namespace)):
+            raise refused(Declined(with_nodes(self.node, refusal, namespace)))
 
     async def _write(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:
         await require_storable(self, namespace, drafts)

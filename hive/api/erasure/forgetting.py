@@ -29,7 +29,6 @@ from hive.api.calls.arguments import (
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import forgetting
 from hive.api.calls.filters import parse_filter
-from hive.api.calls.mistakes import null_warnings
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import STALE_WARNING, is_offline
@@ -55,15 +54,16 @@ from hive.api.erasure.filtering import (
     MEMORY_KINDS,
     ForgetFilter,
     queued_forget_of,
-    require_no_empty,
     stored_versions,
 )
+from hive.api.erasure.former_names import require_nothing_left
 from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
 from hive.api.erasure.passages import record_passages
 from hive.api.erasure.pending import as_target, own_open_writes, require_droppable, with_drafts
 from hive.api.erasure.rights import forgettable, require_task_may_forget
 from hive.api.erasure.selection import match_of
 from hive.api.lookup import current_in, lives_by_key, require_value
+from hive.api.memories.scoping import present_name
 from hive.api.memories.versions import live_memory
 from hive.api.relocated import find_relocated, follow_key
 from hive.api.watches.entries import entry
@@ -248,11 +248,9 @@ async def forget_matching(
     **filters: Unpack[Filters],
 ) -> ForgottenMatches:
     """Erase the memories that match a filter, up to 4,096 a call. Try `dry_run` first."""
-    require_no_empty({"namespace": prefix, "contains": contains, **filters})
-    wanted = parse_filter(call, {**filters, "as_of": None, "include_superseded": False})
+    wanted = parse_filter(call, {**filters})
     if not (prefix or contains) and wanted == RecallFilter():
         raise ConfigError("no filter was given", hint="filter by namespace, tag, text or time")
-    call.warnings += dict.fromkeys(null_warnings(filters.get("where")))
     return await _forget_filtered(
         call, prefix or "", wanted, contains or "", links, reason, dry_run
     )
@@ -283,7 +281,9 @@ async def _forget_filtered(
             return False
         return True
 
-    await index_backlog(call, call.namespaces(prefix), searches=True)
+    present = present_name(call, prefix)
+    searched = call.namespaces(prefix) + (call.namespaces(present) if present else ())
+    await index_backlog(call, searched, searches=True)
     plan.pending_writes = await selector.pending_writes()
     await call.node.relocator.try_catch_up()  # a withdrawal must not take a memory's only copy
     async with call.shared.editing, aclosing(selector.groups(_reach(call))) as groups:
@@ -301,6 +301,10 @@ async def _forget_filtered(
             whole = [*group, *pieces.get(item, ())] if item else group
             plan.targets += whole if whole is group or is_allowed(whole) else ()
         plan.withdrawn = await left_behind(call, plan.targets, by_content=by_content)
+        if present and not more:
+            erased = [held for held in plan.targets if held.delta.id not in plan.withdrawn]
+            there = ForgetFilter(call, present, wanted, contains, links)
+            await require_nothing_left(call, present, there, erased)
         if not more:
             room = len(plan.targets) + LEFT_COUNT_MAX + 1
             await plan.left.add_containing(contains, prefix, room)

@@ -85,20 +85,18 @@ class Batch:
         self._check_locally = check_locally
         self._ordered: OrderedKeys | None = None
 
-    async def store(
-        self, items: Sequence[Item], look_back_count: int = LOOK_BACK_COUNT
-    ) -> list[Put]:
+    async def store(self, items: Sequence[Item]) -> list[Put]:
         puts = await paced_map(lambda at: self._checked(at, items[at]), range(len(items)))
         used = (name for item in items for name in ("if_absent", "if_version") if item.get(name))
         if not self._check_locally and (condition := next(used, None)):
             require_one_winner(self._call, self._namespace, condition)
-        if left := await self._store(puts, look_back_count):
-            await self._store(left, look_back_count)
+        if left := await self._store(puts):
+            await self._store(left)
         for put in puts:
             put.id = (put.repeats or put).id
         return puts
 
-    async def _store(self, puts: Sequence[Put], look_back_count: int) -> list[Put]:
+    async def _store(self, puts: Sequence[Put]) -> list[Put]:
         """Returns the puts without a key that must wait until an orderer has committed the rest.
 
         Otherwise they would stay visible after a commit that failed.
@@ -124,7 +122,7 @@ class Batch:
                 await self._apply_keys(puts)
             unkeyed = [put for put in puts if put.draft and put.content.key is None]
             if self._once and unkeyed:
-                stored = await self._recent(hashes, look_back_count)
+                stored = await self._recent(hashes)
                 await self._drop_repeats(unkeyed, stored | self._queued())
             if self._ordered:
                 self._ordered.require_may_put((x.content, x.draft) for x in puts if x.draft)
@@ -157,13 +155,13 @@ class Batch:
             return pool.key_groups.editing(keys)
         return self._call.shared.editing
 
-    async def _recent(self, hashes: set[int], look_back_count: int) -> dict[Statement, Held]:
+    async def _recent(self, hashes: set[int]) -> dict[Statement, Held]:
         """In a pool, an earlier primary may have taken the first attempt."""
         node = self._call.node
         found: dict[Statement, Held] = {}
         for writer in node.own_writers():
             log = chain_digest(self._call.agent, writer, self._namespace)
-            recent = await self._call.shared.recent_writes.find(log, hashes, look_back_count)
+            recent = await self._call.shared.recent_writes.find(log, hashes, LOOK_BACK_COUNT)
             for said, held in recent.items():
                 if said not in found or held.delta.header.hlc > found[said].delta.header.hlc:
                     found[said] = held

@@ -16,6 +16,7 @@ from typing import Any, Final
 from hive.api.calls.results import Capabilities, Memory
 from hive.client.adapters.batches import CHECK_LOCALLY, Item, Writer
 from hive.client.client import Client
+from hive.client.previews import preview
 from hive.errors import ConfigError, NotFound, NotYetDurable
 from hive.memory.parts import PART_SUFFIX, PARTS_FIELD, listed_parts, parts_prefix
 
@@ -48,7 +49,9 @@ class Collection:
                 hint=f"pass the result of {package}.connect(...), also in async code",
             )
         self._client, self._name, self._durability = client, name, durability
-        self._parent = {"namespace": namespace, "scope_id": scope_id}
+        self._parent: dict[str, Any] = {"namespace": namespace}
+        if scope_id is not None:
+            self._parent["scope_id"] = scope_id
 
     @cached_property
     def namespace(self) -> str:
@@ -154,7 +157,7 @@ class Collection:
         """What forgetting these keys would erase; raises `NotPermitted`."""
         ids: list[str] = []
         for key in keys:
-            plan = self._client.forget(key=key, namespace=self.namespace, dry_run=True)
+            plan, _ = preview(self._client.call, "forget", key=key, namespace=self.namespace)
             ids += [*(each["id"] for each in plan["targets"]), *plan.get("pending_writes", ())]
         return ids
 
@@ -177,7 +180,7 @@ class Collection:
         for key_prefix, kind in prefixes_and_kinds:
             wanted: dict[str, Any] = self._own | {"key_prefix": key_prefix, "kinds": [kind]}
             while self._client.list(count=1, **wanted)["memories"]:
-                plan = self._client.forget_matching(dry_run=True, **wanted)
+                plan, _ = preview(self._client.call, "forget_matching", **wanted)
                 if plan["skipped"]:
                     raise ConfigError(
                         f"this agent may not forget another agent's items in {self.namespace}",
