@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import click
 
 from hive.client.previews import is_blocked
-from hive.errors import Refused, ConfigError, StateError
+from hive.errors import ConfigError, Refused, StateError
 from hive.node.layout import CONFIG_FILE
 from hive.node.ownership import require_owner
 

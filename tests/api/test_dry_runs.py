@@ -1,5 +1,7 @@
 """Every operation that has a dry run gives the outcome of its real call, and changes nothing."""
 
+from functools import partial
+
 import pytest
 
 from hive.api.registry import operations
@@ -7,6 +9,7 @@ from hive.errors import HiveError, Refused
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from tests.support.api import valid_calls
 from tests.support.api.valid_calls import NAMES, NODE, VALID_CALLS
+from tests.support.cli.shell import Laptop
 
 pytestmark = pytest.mark.integration
 
@@ -38,8 +41,7 @@ async def outcome(samples, request, *, dry_run):
         return "approval" if is_held else f"{type(error).__name__}: {error}"
     if result.get("problems"):
         return f"problems: {result['problems']}"
-    is_held = any("for approval" in warning for warning in result.get("warnings", ()))
-    is_held |= any(row.get("outcome") == "awaiting_approval" for row in result.get("entries", ()))
+    is_held = any(row.get("outcome") == "awaiting_approval" for row in result.get("entries", ()))
     is_held |= any("approval" in row["reason"] for row in _skipped_entries(result))
     return "approval" if is_held else "done"
 
@@ -95,3 +97,38 @@ def test_a_dry_run_meets_the_policy_of_its_real_call(in_world, policy):
             assert real == "approval" if policy == APPROVING else "hold" in real, real
 
     in_world(scenario, names=NAMES)
+
+
+def test_a_dry_run_fails_in_an_outage_unless_the_write_is_queued(in_world):
+    async def scenario(world):
+        call = partial(world.call, "bell-1")
+        id = (await call("remember", text="Erika Beispiel", namespace="commons"))["id"]
+        await world.settle()
+        world.partition("bell-1")
+        await world.advance(3_600)
+        for dry_run in (True, False):
+            with pytest.raises(Refused) as raised:
+                await call("forget", ids=[id], queue=False, dry_run=dry_run)
+            assert raised.value.is_retryable
+        with pytest.raises(Refused):
+            await call("destination", namespace="commons", kinds=["memory"])
+        assert (await call("subject_erase", term="Erika Beispiel", dry_run=True))["problems"]
+        for option in ({"queue": True}, {"queue": False, "allow_blocked": True}):
+            assert (await call("forget", ids=[id], dry_run=True, **option))["targets"]
+
+    in_world(scenario)
+
+
+def test_a_command_shows_its_plan_and_exits_like_a_call_that_needs_approval(served, tmp_path):
+    laptop, place = Laptop(served.home), ("-n", "home/hold")
+    laptop.ask("remember", "The signed contract", "--tag", "signed", *place)
+    policy = f'namespace = "home/hold"\n{APPROVING}'.replace("acme", "home")
+    served.operator.policy_propose(source=policy, approve=True, wait_s=60)
+    (rows := tmp_path / "rows.csv").write_text("id,text\nfan,The signed order\n")
+    for words in (("forget", "--tag", "signed", "--yes"), ("import", str(rows))):
+        pending = served.operator.policy_pending()
+        dry = laptop.type(*words, *place, "--dry-run")
+        assert "The signed" in dry.stdout
+        assert served.operator.policy_pending() == pending
+        assert dry.exit_code == laptop.type(*words, *place).exit_code != 0
+        assert served.operator.policy_pending() != pending

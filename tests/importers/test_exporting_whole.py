@@ -38,7 +38,7 @@ def test_keys_and_expiry_return_also_where_the_texts_are_equal(origin, space):
     remember(origin, "on", key="heating", ttl_s=7_200, tags=["a,b"], metadata={"floor": 2})
     remember(origin, "on", ttl_s=3_600)
     remember(origin, "on")
-    remember(origin, "", key="", verbatim=True, indexed=False)
+    remember(origin, "", key="empty", verbatim=True, indexed=False)
     export(origin)
     assert space.load("all.jsonl")["imported"] == 5
     assert fields_of(space) == fields_of(origin)

@@ -12,8 +12,8 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Hit, NamespaceCount, Recollection
 from hive.api.calls.schema import Range
 from hive.api.charters import org_names
-from hive.api.memories.scoping import internal_namespaces
 from hive.api.memories.reading import Count, recollection, taxonomy
+from hive.api.memories.scoping import internal_namespaces
 from hive.errors import StateError
 from hive.node.monitoring import status
 from hive.node.node import Node

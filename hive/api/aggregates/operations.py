@@ -84,9 +84,7 @@ async def aggregate(
     call.require_key_on_node("sign an aggregate query")
     if top and not by:
         raise ConfigError("`top` needs a histogram", hint="set `by` to tag, relation or time")
-    filter = parse_filter(
-        call, {"tags": tags, "kinds": kinds, "since": since, "until": until}
-    )
+    filter = parse_filter(call, {"tags": tags, "kinds": kinds, "since": since, "until": until})
     node, org, budgets = call.node, call.chain.org, call.node.budgets
 
     def plan() -> tuple[Aggregate, Grant]:

@@ -88,7 +88,9 @@ class ExportedReadLog(TypedDict):
 async def audit_log(
     call: Call,
     prefix: Prefix = "",
-    reader: Annotated[str | None, "Only this agent: NAME, ORG/NAME, a hex id or `operator`."] = None,
+    reader: Annotated[
+        str | None, "Only this agent: NAME, ORG/NAME, a hex id or `operator`."
+    ] = None,
     org: Annotated[str | None, "Only readers of this organisation."] = None,
     outcome: Literal["read", "denied"] | None = None,
     since: Time | None = None,

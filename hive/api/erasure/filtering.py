@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
 from itertools import compress
-from typing import Any, Final
+from typing import Final
 
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import normalised

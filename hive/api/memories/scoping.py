@@ -10,12 +10,12 @@ from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call, CallScope
 from hive.api.calls.operation import Operation
 from hive.errors import ConfigError
-from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.erasure.subject_requests import has_only_requests
+from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.parts import is_adapter_namespace
 from hive.memory.projects import Project, has_own_records
-from hive.memory.sharing import Role
 from hive.memory.scopes import segment_of
+from hive.memory.sharing import Role
 from hive.node.config import NodeConfig
 from hive.node.hosts.aliases import alias_notice, hidden_namespaces, is_hidden, real_namespace
 from hive.node.hosts.bindings import project_of

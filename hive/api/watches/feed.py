@@ -28,7 +28,6 @@ from hive.memory.deltas.log import Held
 from hive.node.storage.row_epochs import NO_EPOCH
 from hive.protocol.ports import Row
 from hive.search.embedders.errors import ModelUnavailable
-from hive.trust.capability import covers_namespace
 
 SCAN_COUNT: Final = 32
 FEW_ROWS: Final = 8

@@ -176,7 +176,9 @@ class HiveStore(BaseStore):
         if op.limit <= 0:
             return []
         prefix = _key_prefix(op.namespace_prefix)
-        where = {"$and": [*_conditions("value", _with_json_numbers(op.filter))]} if op.filter else None
+        where = (
+            {"$and": [*_conditions("value", _with_json_numbers(op.filter))]} if op.filter else None
+        )
         if not op.query:
             count = min(op.limit, PAGE_COUNT)
             listed = self._items.list(prefix, where=where, offset=op.offset, count=count)

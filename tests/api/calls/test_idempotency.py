@@ -14,7 +14,7 @@ import pytest
 import trio
 import trio.testing
 
-from hive.api.calls.idempotency import LOOK_BACK_COUNT, RecentWrites, short_hash
+from hive.api.calls.idempotency import RecentWrites, short_hash
 from hive.api.service import Api
 from hive.memory.deltas.bodies import Content
 from hive.node.home import Home, initialise
@@ -23,6 +23,7 @@ from tests.support.store.row_counts import counting_rows
 
 Opened = Callable[[], Any]
 TEXT = "otters hold hands"
+LOOK_BACK_COUNT = 256
 
 
 @pytest.fixture
@@ -118,7 +119,20 @@ def test_only_writes_that_may_be_equal_wait_for_each_other() -> None:
     trio.run(main)
 
 
-def test_a_forgotten_or_old_memory_is_written_again(opened: Opened) -> None:
+@pytest.mark.integration
+def test_a_single_write_is_found_after_a_large_batch(opened: Opened) -> None:
+    async def main() -> None:
+        async with opened() as api:
+            first = await said(api, once=True)
+            await api.call("remember_many", {"items": [{"text": str(n)} for n in range(300)]})
+            assert await said(api, once=True) == first
+
+    trio.run(main)
+
+
+def test_a_forgotten_or_old_memory_is_written_again(opened: Opened, monkeypatch) -> None:
+    monkeypatch.setattr("hive.api.memories.upserts.LOOK_BACK_COUNT", LOOK_BACK_COUNT)
+
     async def main() -> None:
         async with opened() as api:
             first = await said(api)

@@ -1,4 +1,4 @@
-"""Numbers that look like Unix seconds or a year: a forget refuses them, other operations warn."""
+"""Numbers that look like Unix seconds or a year are refused."""
 
 import subprocess
 
@@ -7,10 +7,10 @@ import pytest
 from click.testing import CliRunner
 
 from cli.main import main as cli
-from hive.api.registry import operations
 from hive.errors import ConfigError
 from hive.node import clocks
 from tests.server.mcp.test_mcp import error_of, over_stdio, use
+from tests.support.cli.shell import Laptop
 from tests.support.node.server_world import HIVE
 
 SECONDS = 1_766_000_000
@@ -45,21 +45,33 @@ def test_a_forget_accepts_unambiguous_times(served, since):
     assert "warnings" not in found
 
 
-def test_other_operations_accept_ambiguous_times_with_a_warning(served):
-    item = {"text": "dated", "created_at_ms": SECONDS}
+def test_reads_and_writes_refuse_unix_seconds(served):
+    id = served.operator.remember("dated")["id"]
+    before = served.rows
     for verb, arguments in [
-        ("remember", item),
-        ("remember_many", {"items": [item, item]}),
+        ("remember", {"text": "a", "valid_until_ms": SECONDS}),
+        ("remember_many", {"items": [{"text": "a"}, {"text": "b", "created_at_ms": SECONDS}]}),
+        ("update", {"id": id, "valid_from_ms": SECONDS}),
         ("list", {"since": SECONDS}),
-        ("recall", {"text": "dated", "until": SECONDS}),
+        ("list", {"since": str(SECONDS)}),
+        ("recall", {"text": "dated", "until": SECONDS + 0.0}),
         ("search", {"text": "dated", "as_of": SECONDS}),
+        ("kg_links", {"valid_at": SECONDS}),
     ]:
-        result = served.operator.call(verb, **arguments)
-        operations()[verb].result.check(result)
-        (warning,) = result["warnings"]
-        assert "2025-12-17" in warning
-    assert "a year" in served.operator.list(since=2026)["warnings"][0]
+        with pytest.raises(ConfigError, match="Unix seconds") as raised:
+            served.operator.call(verb, **arguments)
+        assert "2025-12-17" in raised.value.hint
+    assert served.rows == before
+    with pytest.raises(ConfigError, match="a year"):
+        served.operator.list(since=2026)
     assert "warnings" not in served.operator.list(since="2026")
+
+
+def test_a_date_in_early_1970_can_be_written_as_text_and_survives_an_update(served):
+    dates = "--valid-from", "1970-02-01", "--valid-until", "2030"
+    id = Laptop(served.home).ask("remember", "Born", *dates)["id"]
+    served.operator.update(id, text="Born in Oslo")
+    assert served.operator.get(id)["valid_from_ms"] == 31 * 86_400_000
 
 
 @pytest.mark.slow

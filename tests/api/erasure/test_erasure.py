@@ -7,11 +7,10 @@ import re
 import pytest
 
 from hive.api.erasure.certificates import verify_certificate
-from hive.memory.erasure.subject_requests import REPLY_KIND
 from hive.errors import ConfigError, NotFound, Refused, StateError
 from hive.federation.governance_files import CharterFile
 from hive.memory.deltas.expiry import expires_at_ms
-from hive.memory.erasure.subject_requests import Reply
+from hive.memory.erasure.subject_requests import REPLY_KIND, Reply
 from hive.node import clocks
 from hive.node.clocks import now_ms
 from hive.node.first_node import open_founder

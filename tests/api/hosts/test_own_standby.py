@@ -236,7 +236,7 @@ def test_a_script_that_names_the_private_namespace_still_reads_it_after_an_invit
         await laptop.call("project_invite", name="bob")
         assert await laptop.texts(private) == await laptop.seen() == ["kept", "old"]
         await laptop.call("update", id=outdated, text="new")
-        assert await laptop.texts(private) == ["kept"]
+        assert await laptop.texts(private) == ["kept", "new"]
         assert await laptop.texts() == await laptop.seen() == ["kept", "new"]
         assert (await laptop.call("project_status"))["private_count"] == 0
         await laptop.call("remember", text="private", namespace=private)

@@ -35,7 +35,6 @@ from tests.support.cli.shell import Laptop
         "policy propose file --wait=1",
         "policy test file --home=h",
         "recall a --timeout=1",
-        "recall a -n one --prefix=two",
         "update 3f9a1c77 --tag a --clear=tags",
     ],
 )
@@ -61,6 +60,10 @@ def test_the_last_of_a_repeated_option_wins(laptop: Laptop) -> None:
     [
         "forget --yes --contains a --contains=b",
         "forget --yes -n a --prefix=b",
+        "recall a -n one --prefix=two",
+        "list --source a --source=b",
+        "kg query a --relation r --relation=s",
+        "export -n a --namespace=b",
         "org rotate issuer --output=out",
     ],
 )

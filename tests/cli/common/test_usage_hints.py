@@ -184,13 +184,19 @@ def test_a_token_gets_no_unlimited_or_guessed_lifetime(empty, lifetime):
 
 
 @pytest.mark.integration
-def test_a_call_that_worked_keeps_its_meaning_and_warns(laptop):
+def test_a_call_with_another_likely_meaning_is_refused_or_warns(laptop):
     claimed = laptop.type("claim", "list")
-    assert (claimed.exit_code, "`hive claim --list`" in claimed.stderr) == (0, True)
+    assert (claimed.exit_code, "`hive claim --list`" in claimed.stderr) == (2, True)
+    assert not laptop.ask("claim", "--list")["claims"]
+    assert "`hive claim -- list`" in claimed.stderr
+    assert laptop.type("claim", "--", "list").exit_code == 0
     assert [each["name"] for each in laptop.ask("claim", "--list")["claims"]] == ["list"]
-    tagged = laptop.type("remember", "x", "--tag", "a,b")
-    assert "`--tag a --tag b`" in tagged.stderr
-    assert laptop.ask("get", tagged.stdout.strip())["tags"] == ["a,b"]
+    for line in ("invite list", "backup list", "mcp share status"):
+        assert "is not a command" in laptop.type(*line.split()).stderr
+    for words in (("remember", "x"), ("list",), ("forget", "--yes")):
+        tagged = laptop.type(*words, "--tag", "a,b")
+        assert (tagged.exit_code, "`--tag a --tag b`" in tagged.stderr) == (2, True)
+    assert not laptop.ask("list")["memories"]
     for command in ("list", "log"):
         listed = laptop.type(command, "-n", "5")
         assert (listed.exit_code, listed.stdout, "`--count 5`" in listed.stderr) == (0, "", True)

@@ -262,3 +262,14 @@ def test_a_prompt_gets_only_the_facts_of_entities_that_it_clearly_names(graph, p
     graph.link(WORKS, "billing service,depends_on,Redis", "Test,written_by,Chris", "web,port,8080")
     graph.link("Test,has_tag,real time")
     assert [fact.split(",")[0] for fact in graph.recall(prompt, is_strict=True)] == subjects
+
+
+def test_a_link_is_found_in_any_of_many_namespaces(graph):
+    names = many("home/t{:03}", 600)
+    for number, name in enumerate(names):
+        graph.link(f"Atlas,mentioned_in,Memo {number}", namespace=name)
+    graph.link("Atlas,insured_by,Osprey", namespace=names[-1])
+    scope = Scope(tuple((name, 0) for name in names))
+    found = Lookups(View(graph, scope), EVERY_LINK, NOW_MS)
+    chosen = choose_links(found, Question("Who is Atlas insured by?", WORD_MODEL))
+    assert chosen.facts[0][0].object == "Osprey"

@@ -3,7 +3,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from hive.api.calls.idempotency import LOOK_BACK_COUNT
 from hive.node.runtime import group_commit
 from hive.node.runtime.group_commit import GROUP_SIZE_MAX, HOLD_US_MAX, GroupCommit
 from hive.node.runtime.scheduling import HOLD_US_LONGEST, QUIET_US_MAX, Scheduler
@@ -50,9 +49,10 @@ def test_a_bulk_write_shares_commits_and_later_calls_read_few_rows(in_world, mon
             await call("status")
             await call("list", count=20)
         assert (store.lines.call_count, len(rows) <= 100) == (0, True)
+        await call("remember", text="another note", once=True)
         with counting_rows() as rows:
-            await call("remember", text="another note", once=True)
-        assert len(rows) <= LOOK_BACK_COUNT + 20
+            await call("remember", text="a third note", once=True)
+        assert len(rows) <= 20
 
     in_world(scenario, names=("acme-1",))
 
