@@ -97,7 +97,7 @@ def forget(
         namespace, scope_id = filters.pop("prefix", None), filters.pop("scope_id", None)
         if filters:
             raise click.UsageError("--key takes no filter but --namespace and --scope-id")
-        place = {"namespace": namespace, "scope_id": scope_id}
+        place = given({"namespace": namespace, "scope_id": scope_id})
         condition = given({"if_version": version, "check_locally": check_locally})
         done = call("forget", key=key, dry_run=dry_run, **condition, **place)
     elif ids:
@@ -120,6 +120,8 @@ def forget(
         session.say_nothing_found()
     if is_empty and "source" in filters:
         report_near_sources(session, filters["source"], agent, dry_run=dry_run)
+    if dry_run and call.blocked:
+        raise call.blocked
     if done.get("more") and yes and not dry_run:
         raise StateError(
             "more memories match, but this command could not erase them",
@@ -212,20 +214,3 @@ def _outcome(holder: dict[str, Any]) -> str:
     if holder["state"] == "retired":
         return f"not covered: {how_it_left(holder)}"
     return f"not confirmed: {UNCONFIRMED[holder['state']]}"
-
-
-forget.unrepeatable = (
-    "--prefix",
-    "--org",
-    "--author",
-    "--source",
-    "--since",
-    "--until",
-    "--on",
-    "--valid-at",
-    "--contains",
-    "--where",
-    "--key",
-    "--key-prefix",
-    "--if-version",
-)

@@ -51,7 +51,7 @@ def test_a_hit_includes_its_validity_period(tmp_path: Path) -> None:
     """Otherwise an agent would treat a fact that is no longer valid as current."""
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     with connect(tmp_path / "home") as hive:
-        hive.remember("Ann leads the lab", valid_from_ms=1_000, valid_until_ms=2_000)
+        hive.remember("Ann leads the lab", valid_from_ms="2020", valid_until_ms="2021")
         (hit,) = hive.recall("who leads the lab?")["hits"]
     assert (hit["valid_from_ms"], hit["valid_until_ms"]) == (1_000, 2_000)
 

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import date
-from typing import Any
+from typing import Any, cast
 
-from hive.api.calls.arguments import HistoryFilters
+from hive.api.calls.arguments import Filters, HistoryFilters
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import checked_key, normalised
 from hive.api.calls.schema import ECHO_MAX
@@ -24,11 +24,12 @@ from hive.trust.records import OrgRecord
 from hive.wire.ids import Inception
 
 
-def parse_filter(call: Call, given: HistoryFilters) -> RecallFilter:
+def parse_filter(call: Call, arguments: Filters | HistoryFilters) -> RecallFilter:
     """Resolves names and parses times. A name that nobody has is an error, not an empty result.
 
     `since` and `until` that name the same day, month or year mean all of it.
     """
+    given = cast("HistoryFilters", arguments)
     if not (given or call.scope.without_kind):
         return NO_FILTER
     since_ms, until_ms = (

@@ -248,7 +248,7 @@ async def forget_matching(
     **filters: Unpack[Filters],
 ) -> ForgottenMatches:
     """Erase the memories that match a filter, up to 4,096 a call. Try `dry_run` first."""
-    wanted = parse_filter(call, {**filters})
+    wanted = parse_filter(call, filters)
     if not (prefix or contains) and wanted == RecallFilter():
         raise ConfigError("no filter was given", hint="filter by namespace, tag, text or time")
     return await _forget_filtered(

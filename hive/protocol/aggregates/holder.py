@@ -26,6 +26,7 @@ from functools import partial
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
+from hive.memory.erasure.subject_requests import has_only_requests
 from hive.memory.namespaces import is_namespace
 from hive.memory.projects import has_own_records
 from hive.policy.decisions import ALLOW
@@ -231,8 +232,8 @@ class AggregateHolder(Component):
         namespaces = tuple(
             name
             for name in core.reader.namespaces(prefix)
-            if (name == prefix or not has_own_records(name))
-            and core.access.may_hold(core.own.peer, name)
+            if name == prefix or not (has_own_records(name) or has_only_requests(core.reader, name))
+            if core.access.may_hold(core.own.peer, name)
             and self._permits(job, trial.agent, name, now)
         )
         job.computing_since_us = now.monotonic_us

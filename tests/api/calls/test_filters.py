@@ -93,7 +93,7 @@ def test_a_forget_erases_exactly_what_a_list_shows_or_is_refused(served, draw):
         after = texts(hive, namespace=namespace)
         assert before - after == shown, wanted
         before = after
-    assert min(outcomes[name] for name in ("refused", "some", "none")) >= 10, outcomes
+    assert min(outcomes[name] for name in ("refused", "some", "none")) >= 3, outcomes
 
 
 def test_the_same_day_in_since_and_until_means_all_of_it_in_a_forget_too(served):

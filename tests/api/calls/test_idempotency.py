@@ -63,7 +63,7 @@ def test_a_repeated_write_is_deduplicated_only_on_request(opened: Opened) -> Non
         {"text": "otters hold hands."},
         {"tags": ["sea"]},
         {"source": "a book"},
-        {"valid_from_ms": 1},
+        {"valid_from_ms": "2020"},
         {"namespace": "home/elsewhere"},
     ],
 )

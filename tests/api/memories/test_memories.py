@@ -22,10 +22,10 @@ FIELDS = {
     "priority": 8,
     "confidence": 0.85,
     "metadata": {"cafe\u0301": [1, 2.5, None, {"a": True}]},
-    "created_at_ms": 1_000_000,
+    "created_at_ms": 10**12,
     "tags": ["plant"],
     "source": "logbook",
-    "valid_from_ms": 5,
+    "valid_from_ms": 10**11,
 }
 NUMBERS = itertools.count()
 
@@ -133,8 +133,8 @@ def test_as_of_shows_an_earlier_version_until_any_version_is_forgotten(hive, spa
     ],
 )
 def test_a_filter_selects_the_same_memories_everywhere(hive, space, filters):
-    hive.remember_many([{"text": "pump", "tags": ["a"], "valid_until_ms": 9}] * 3, namespace=space)
-    fields = {"tags": ["a", "é"], "kind": "fact", "source": "notes.md:3", "created_at_ms": 5_000}
+    hive.remember_many([{"text": "pump", "tags": ["a"], "valid_until_ms": "1971"}] * 3, namespace=space)
+    fields = {"tags": ["a", "é"], "kind": "fact", "source": "notes.md:3", "created_at_ms": 5 * 10**10}
     wanted = [hive.remember("an old pump", namespace=space, agent="other", **fields)["id"]]
     assert ids(hive.recall("pump", prefix=space, count=1, **filters)["hits"]) == wanted
     assert ids(hive.search("pump", prefix=space, **filters)["hits"]) == wanted

@@ -99,7 +99,7 @@ def test_priority_and_personal_memories_survive_an_import_and_other_projects_sta
     client.remember(CSV, namespace="home/blog", priority=10)
     client.remember(CSV, namespace=f"home/conversations/{project.name}", priority=10)
     (ended,) = project.remember("The freeze is on", priority=10)
-    client.update(ended, valid_until_ms=1_000)
+    client.update(ended, valid_until_ms="2020")
     project.remember(rule, priority=10)
     project.remember(*(f"Shelf {n} was counted" for n in range(600)))
     opening = project.hook()
