@@ -53,7 +53,7 @@ def test_a_hit_includes_its_validity_period(tmp_path: Path) -> None:
     with connect(tmp_path / "home") as hive:
         hive.remember("Ann leads the lab", valid_from_ms="2020", valid_until_ms="2021")
         (hit,) = hive.recall("who leads the lab?")["hits"]
-    assert (hit["valid_from_ms"], hit["valid_until_ms"]) == (1_000, 2_000)
+    assert (hit["valid_from_ms"], hit["valid_until_ms"]) == (1_577_836_800_000, 1_609_459_200_000)
 
 
 def test_a_client_that_lost_a_batch_answer_can_find_what_was_written(tmp_path: Path) -> None:

@@ -128,13 +128,20 @@ def test_as_of_shows_an_earlier_version_until_any_version_is_forgotten(hive, spa
         {"author": "other"},
         {"source": "notes.md"},
         {"until": "1999-12-31"},
-        {"since": "1970-01-01T01:00:05+01:00", "until": "1970-01-01T00:00:05Z"},
+        {"since": "1971-08-02T17:53:20+01:00", "until": "1971-08-02T16:53:20Z"},
         {"valid_at": "2020-01-01T00:00:00Z"},
     ],
 )
 def test_a_filter_selects_the_same_memories_everywhere(hive, space, filters):
-    hive.remember_many([{"text": "pump", "tags": ["a"], "valid_until_ms": "1971"}] * 3, namespace=space)
-    fields = {"tags": ["a", "é"], "kind": "fact", "source": "notes.md:3", "created_at_ms": 5 * 10**10}
+    hive.remember_many(
+        [{"text": "pump", "tags": ["a"], "valid_until_ms": "1971"}] * 3, namespace=space
+    )
+    fields = {
+        "tags": ["a", "é"],
+        "kind": "fact",
+        "source": "notes.md:3",
+        "created_at_ms": 5 * 10**10,
+    }
     wanted = [hive.remember("an old pump", namespace=space, agent="other", **fields)["id"]]
     assert ids(hive.recall("pump", prefix=space, count=1, **filters)["hits"]) == wanted
     assert ids(hive.search("pump", prefix=space, **filters)["hits"]) == wanted

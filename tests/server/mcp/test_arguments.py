@@ -112,7 +112,7 @@ def test_argument_coercion_never_widens_a_forget(served):
     for since in ("", "null", str(SECONDS), float(SECONDS), "2026"):
         assert "since" in host.error("forget", namespace="home/kept", since=since)
     for blank in ({}, {"pattern": " "}, {"tags": "[]", "org": None, "namespace": ""}):
-        assert "no filter" in host.error("forget", **blank)
+        assert "is empty" in host.error("forget", **blank)
     assert served.rows == before
 
 
