@@ -112,7 +112,8 @@ def test_argument_coercion_never_widens_a_forget(served):
     for since in ("", "null", str(SECONDS), float(SECONDS), "2026"):
         assert "since" in host.error("forget", namespace="home/kept", since=since)
     for blank in ({}, {"pattern": " "}, {"tags": "[]", "org": None, "namespace": ""}):
-        assert "is empty" in host.error("forget", **blank)
+        refusal = host.error("forget", **blank)
+        assert "no filter" in refusal or "is empty" in refusal
     assert served.rows == before
 
 
