@@ -72,8 +72,8 @@ CLI_INTRODUCTION = """\
 Results go to stdout; progress and errors go to stderr. If no node is running, commands that need
 the store open it themselves. The options below are common to the commands, except that those that
 use no home have no `--home`. Where a section links to another page, `hive COMMAND --help` also
-summarises that page. `--dry-run` fails where the real call would, but only warns of a needed
-approval or an outage."""
+summarises that page. `--dry-run` exits as the real call would, unless only the confirmation is
+missing."""
 
 SHARED_OPTIONS_INTRODUCTION = """\
 These options are described once. A command's section names those that it takes, and
