@@ -60,8 +60,7 @@ class ForgetCalls:
     def _prepare(self, client: Client, arguments: Mapping[str, Any]) -> None:
         """Runs before the first call that erases. The report lists only the first targets."""
         self._is_prepared = True
-        # A node of an older release does not say, so others are assumed.
-        self.knows_other_nodes = client.call("peers").get("may_have_other_nodes", True)
+        self.knows_other_nodes = client.call("peers")["may_have_other_nodes"]
         self._look_up(client, arguments.get("ids", ()))
         may_take_links = arguments.get("links") or arguments.get("scope_id")
         if may_take_links and "key" not in arguments and not self.texts:

@@ -15,9 +15,9 @@ from ..common.session import Session
 def purge(session: Session, dry_run: bool, yes: bool) -> None:
     """Delete other organisations' private data from this node.
 
-    Removes every namespace that your organisation may not hold, such as those received before
-    protocol 5. Other nodes are not affected. The node must be stopped, and the disk needs room for
-    a copy of the store. Earlier backups and exports still contain the data.
+    Removes every namespace that your organisation may not hold, as `hive doctor` lists them. Other
+    nodes are not affected. The node must be stopped, and the disk needs room for a copy of the
+    store. Earlier backups and exports still contain the data.
     """
     from hive.errors import StateError
     from hive.node.home import Home

@@ -84,17 +84,18 @@ def test_an_older_node_is_refused_with_advice_and_catches_up_once_upgraded(
 ):
     nodes = released_federation
 
-    def refusal(node):
+    def finding(node, code="versions_apart"):
         with connect(nodes.home(node), opens_store=False) as client:
             findings = client.call("doctor")["findings"]
-        return next((each for each in findings if each["code"] == "versions_apart"), None)
+        return next((each for each in findings if each["code"] == code), None)
 
     nodes.hive("bell", "remember 'ferry one' --namespace commons")
     nodes.start("acme", CURRENT)
     nodes.start("bell", release)
-    ours = eventually(lambda: refusal("acme"))
+    ours = eventually(lambda: finding("acme"))
     assert "versions 4 to 14, this node supports version 15" in ours["detail"]
     assert UPGRADE_HINT in ours["remedy"].lower()
+    assert UPGRADE_HINT in eventually(lambda: finding("acme", "alone"))["remedy"]
     eventually(lambda: "versions_apart" in (nodes.home("bell") / "node.log").read_text())
     theirs = nodes.hive("bell", "doctor")["findings"]
     assert "Upgrade the older of the two nodes" in str(theirs)
@@ -108,7 +109,7 @@ def test_an_older_node_is_refused_with_advice_and_catches_up_once_upgraded(
     nodes.stop("bell")
     nodes.start("bell", CURRENT)
     eventually(lambda: nodes.hive("acme", "recall ferry")["hits"])
-    assert refusal("acme") is None
+    assert finding("acme") is None
     assert CURRENT.hive("join acme.invite --home acme-2", cwd=nodes.folder)["org"] == "acme"
 
 

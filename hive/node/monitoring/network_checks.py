@@ -100,10 +100,11 @@ def _alone(node: Node) -> list[Finding]:
     remedy = (
         "Check the network and firewalls, and that the other nodes are running. If their "
         "addresses changed, set `bootstrap` in config.toml or run `hive up --bootstrap HOST:PORT`. "
-        "Where UDP is blocked, both nodes need a version that falls back to TCP. If this network "
-        "requires a proxy, set `proxy`. Peers also ignore a retired node, which must join again in "
-        "a new home. `hive retire NAME --from OLD_HOME` takes its last writes."
+        "If this network requires a proxy, set `proxy`. Peers also ignore a retired node, which "
+        "must join again in a new home. `hive retire NAME --from OLD_HOME` takes its last writes."
     )
+    if _apart(node):
+        remedy = f"A peer has no protocol version in common, so {UPGRADE_HINT}. {remedy}"
     hosts = [each.rpartition(":")[0].strip("[]") for each in greeted]
     hosts = list(filter(is_numeric, hosts)) or hosts
     is_proxied = any(map(node.networking.listener.streams.is_proxied, hosts))

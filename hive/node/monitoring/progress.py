@@ -37,7 +37,7 @@ _TEXTS: Final = {
     ),
     Work.RECEIPTS: (
         "A holder has not answered requests for its receipts, directly or through other holders.",
-        f"{_ROUTE}. A holder that both nodes reach can carry receipts if it runs this release. "
+        f"{_ROUTE}. A holder that both nodes reach can carry receipts. "
         "Revoke a node that is lost for good.",
     ),
     Work.LEASES: (
