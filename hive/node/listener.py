@@ -395,8 +395,7 @@ class Listener:
         node = self._node
         try:
             await node.identity.relays.save()
-            if queries := node.identity.org_requests.relay_queries:
-                await queries.catch_up(newly_linked)
+            await node.identity.org_requests.relay_queries.catch_up(newly_linked)
         except HiveError as error:
             node.log.write("warning", "relays_not_followed", reason=str(error))
 

@@ -66,7 +66,7 @@ def is_starting(home: Path) -> bool:
         return False
 
 
-def wait_for_start(home: Path, patience_s: float | None = None) -> None:
+def wait_for_start(home: Path, patience_s: float | None) -> None:
     """Returns when the node listens, or has no process. Else raises `TransportError`."""
     wait_s = START_WAIT_S if patience_s is None else patience_s
     waited_s = 0.0

@@ -55,7 +55,13 @@ def org_join(machine: Machine, text: str, home: Path | None = None) -> OrgJoin:
     settings = first_settings(machine.name, "me", machine.listen, "", seeds)
     place = NodePlace("local", ZONE, CELL)
     return OrgJoin(
-        home or machine.home.path, invite, settings, place, checkpoint=checkpoint_of(text)
+        home or machine.home.path,
+        invite,
+        settings,
+        place,
+        checkpoint=checkpoint_of(text),
+        passphrase=None,
+        custody="",
     )
 
 

@@ -41,7 +41,7 @@ def test_a_newcomer_starts_from_a_checkpoint_and_says_when_it_needs_an_archive(
                 pass
         invite = json.loads(done("invite newcomer --writer --json --home voter").stdout)["invite"]
         plain = call("voter", "invite", kind="node", name="plain")["invite"]
-        assert (checkpoint_of(plain), read_node_invite(plain).name) == (
+        assert (checkpoint_of(plain), read_node_invite(plain, tmp_path).name) == (
             checkpoint_of(invite),
             "plain",
         )

@@ -121,8 +121,13 @@ def build_followers(node: NodeParts) -> None:
     aggregator.uncommitted_rows = node.key_order.uncommitted_rows
     aggregator.expired_rows = node.graph.expired_rows
     node.storage.aggregator = aggregator
-    node.storage.questions = Questions(node.driver, node.graph, node.storage.vectoriser, aggregator)
-    node.storage.questions.is_current = lambda: node.storage.is_current()
+    node.storage.questions = Questions(
+        node.driver,
+        node.graph,
+        node.storage.vectoriser,
+        aggregator,
+        lambda: node.storage.is_current(),
+    )
     for follower in filter(None, (node.graph, node.key_order, aggregator, node.storage.postgres)):
         node.driver.followers.add(follower)
 

@@ -87,7 +87,7 @@ _UNUSED: Final = _Usage()
 class ConnectionSlots:
     """The slots of one node, and the agents that hold them."""
 
-    def __init__(self, file_count: int, count_max: int = 0) -> None:
+    def __init__(self, file_count: int, count_max: int) -> None:
         """`count_max`, unless it is 0, lowers the limit that `file_count` open files allow."""
         # The transport refuses a peer whose descriptor falls into its reserve, which has the
         # highest numbers. So clients either leave room below the reserve, or move into it.

@@ -183,7 +183,7 @@ async def sleep(seconds: float) -> None:
 class CallQueue:
     """The calls of one node."""
 
-    def __init__(self, width: int = 1) -> None:
+    def __init__(self, width: int) -> None:
         """`width` is the number of calls that can usefully run at once."""
         self.queued_count = 0
         self.overload = OverloadDetector()

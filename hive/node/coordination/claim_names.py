@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hive.files import open_private, replace_file
-from hive.node import clocks
 from hive.node.reporting.logs import Log
 from hive.protocol.limits.bounded import BoundedMap
 
@@ -38,7 +37,7 @@ class ClaimNames:
         home: Path,
         log: Log,
         is_retired: Callable[[str], bool],
-        confirmed_ms: Callable[[], int] = clocks.now_ms,
+        confirmed_ms: Callable[[], int],
     ) -> None:
         self._path = home / FILE
         self._log = log

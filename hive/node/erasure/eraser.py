@@ -75,11 +75,13 @@ class Eraser:
         driver: Driver,
         followers: Followers,
         within_s: int,
-        postgres: PostgresFollower | None = None,
-        graph: GraphIndexer | None = None,
-        places: Places | None = None,
+        postgres: PostgresFollower | None,
+        graph: GraphIndexer,
+        places: Places,
     ) -> None:
-        self._postgres, self._graph, self._places = postgres, graph, places or Places(())
+        self._postgres = postgres
+        self._graph = graph
+        self._places = places
         self._held_writes, self._storage = driver.facades.approvals.drafts, driver.facades.storage
         self._home, self._store, self._driver, self._followers = home, store, driver, followers
         self._poll_s = min(POLL_S_MAX, within_s / 10)
@@ -229,7 +231,7 @@ class Eraser:
     async def _drop_forgotten_edits(self) -> None:
         """Erases the edits that repeat a forgotten text. The forget could not name them."""
         with trio.move_on_after(SWEEP_S_MAX):
-            while self._graph and (ids := await self._graph.forgotten_edits()):
+            while ids := await self._graph.forgotten_edits():
                 self.drop_bodies(ids)
                 await trio.sleep(0.02)
             return

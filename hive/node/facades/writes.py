@@ -171,7 +171,7 @@ class Writes:
         classes = self.durability_classes(namespace, requested)
         return bool(classes or lag_bound_s(self._core, namespace))
 
-    def has_enough_holders(self, namespace: str, requested: str = "") -> bool:
+    def has_enough_holders(self, namespace: str, requested: str) -> bool:
         """True if `CheckWrite` would succeed at once and change nothing, so it can be left out."""
         if lag_bound_s(self._core, namespace):
             return False

@@ -540,7 +540,7 @@ class Agents:
             await self._sign_all_again(is_wanted, *issuer)
             await self.table.set_note(_UNDER_ISSUER, b"1")
 
-    async def adopt_from(self, node: bytes, taken: Container[bytes] = ()) -> None:
+    async def adopt_from(self, node: bytes, taken: Container[bytes]) -> None:
         """Re-signs the agents that a retiring node issued, once their keys are here.
 
         One of `taken` may have its newest record from the successor of an interrupted attempt.

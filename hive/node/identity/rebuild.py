@@ -162,7 +162,7 @@ class Rebuilder:
             except OSError as error:
                 raise fault_of(error) from None
 
-    def repair_in_place(self, backup: Path | None = None) -> int | None:
+    def repair_in_place(self, backup: Path | None) -> int | None:
         """Repairs indexes and trust records. Returns the number of corrected index entries, or None
         if the store must be rebuilt."""
         home, data = self._home, self._home.store / DATA_FILE

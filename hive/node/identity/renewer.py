@@ -121,9 +121,7 @@ class Renewer:
             await self.renew(letter)
         lacks_certificate = is_online and not node.identity.certificate.kept_or_made()
         former, service = node.own.record, node.identity.issuer_service
-        lacks_tag = bool(
-            service.vouching and service.vouching.is_own_tag_outdated() and service.is_open
-        )
+        lacks_tag = bool(service.vouching.is_own_tag_outdated() and service.is_open)
         is_due = lacks_certificate or lacks_tag or (is_online and self._tries_new_key())
         is_due = is_due or (is_online and gains_by_renewal(node.trust, former))
         is_due = is_due or service.is_own_mark_due()

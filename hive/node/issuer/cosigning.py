@@ -119,7 +119,7 @@ def _next_generation(
         )
     former = service.trust.chain_of(old.id)
     is_expired = former is None or former.not_after_ms < now_ms
-    if is_node and is_expired and service.vouching and service.vouching.has_policy(now_ms):
+    if is_node and is_expired and service.vouching.has_policy(now_ms):
         # Policies take effect without waiting for expired nodes. A renewal adds the policy
         # epoch that the node must learn before it writes. A rotation record lacks that epoch.
         raise NotPermitted("the node's record has expired", hint="run `hive up` to renew it first")

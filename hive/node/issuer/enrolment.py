@@ -217,7 +217,7 @@ def _take_default_agent(keyring: FileKeyring, handover: Handover, wanted: str) -
     return ()
 
 
-def read_node_invite(untrusted: str, home: Path | None = None) -> Invite:
+def read_node_invite(untrusted: str, home: Path) -> Invite:
     """An unexpired invite for a node, from its one-line or its armoured form.
 
     It may have expired if `home` has sent a request with it: only the answer may have been lost.
@@ -225,7 +225,7 @@ def read_node_invite(untrusted: str, home: Path | None = None) -> Invite:
     invite = parse_invite(untrusted)
     if isinstance(invite, OrgInvite):
         raise StateError("this invite is for an organisation", hint="use `hive join`")
-    if home is None or not _earlier_letter(home / LETTER_FILE, invite):
+    if not _earlier_letter(home / LETTER_FILE, invite):
         _require_unexpired(invite)
     if invite.kind != "node":
         raise StateError("this invite is for an agent", hint="use `hive agent join` on a node")

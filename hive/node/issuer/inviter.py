@@ -35,8 +35,8 @@ _RELAYED_HINT: Final = (
 async def ask_inviter(
     addresses: Sequence[str],
     message: Record,
-    proxy: Proxy | None = None,
-    decrypt: Callable[[bytes], object] | None = None,
+    proxy: Proxy | None,
+    decrypt: Callable[[bytes], object],
     on_answer: Callable[[str], object] = lambda route: None,
 ) -> EnrolmentReply:
     """Returns the first reply of a node that knows the invite. `addresses` may be routes.
@@ -52,7 +52,7 @@ async def ask_inviter(
         try:
             untrusted = await exchange(route, message.to_body(), proxy=proxy)
             reply = EnrolmentReply.from_body_untrusted(untrusted)
-            if reply.sealed and decrypt and relayed:
+            if reply.sealed and relayed:
                 decrypt(reply.sealed)
         except (TransportError, MalformedFrame) as error:
             failures[route] = error

@@ -66,11 +66,11 @@ class IssuerServer:
         store: LmdbStore,
         admit: Callable[[Sequence[bytes]], Awaitable[object]],
         log: Log,
-        answer_other: Callable[[bytes], Awaitable[bytes]] | None = None,
-        heads: HeadCollector | None = None,
-        facades: Facades | None = None,
-        standby_keys: StandbyKeys | None = None,
-        shared_invites: SharedInvites | None = None,
+        answer_other: Callable[[bytes], Awaitable[bytes]],
+        heads: HeadCollector,
+        facades: Facades,
+        standby_keys: StandbyKeys,
+        shared_invites: SharedInvites,
     ) -> None:
         self._shared_invites = shared_invites
         self._standby_keys = standby_keys
@@ -106,7 +106,7 @@ class IssuerServer:
                 return await self._enrol(EnrolmentLetter.from_body_untrusted(untrusted))
             case RenewalLetter.LABEL:
                 renewal = RenewalLetter.from_body_untrusted(untrusted)
-                if renewal.kind == HAND_OVER and self._standby_keys:
+                if renewal.kind == HAND_OVER:
                     return await self._standby_keys.answer(renewal)
                 return await self._reply(*await signing.run(service.renew, renewal, is_remote=True))
             case RenewalWithChain.LABEL:
@@ -122,7 +122,7 @@ class IssuerServer:
                 count = await self._take_pages(PageUpload.from_body_untrusted(untrusted))
                 return PagesTaken(count).to_body()
             case _:
-                return await self._answer_other(untrusted) if self._answer_other else b""
+                return await self._answer_other(untrusted)
 
     async def _countersign(
         self, letter: RotationLetter
@@ -134,7 +134,7 @@ class IssuerServer:
         """
         service, facades = self._issuer_service, self._facades
         subject = member_to_seal(service, letter)
-        if self._heads is None or facades is None or subject is None:
+        if subject is None:
             return *await signing.run(countersigned, service, letter, is_remote=True), ()
         asked = revocation_in(letter)
         seal = list(asked.seal)
@@ -175,7 +175,7 @@ class IssuerServer:
         await self._admit([page_envelopes(id, [page])[0] for id in revocations[-4:]])
         # A node that the revocation ends could not pass the pages on.
         facades = self._facades
-        return facades is not None and not facades.trust.is_signer_revoked(facades.own.record)
+        return not facades.trust.is_signer_revoked(facades.own.record)
 
     async def _admit_chain(self, untrusted: Sequence[bytes]) -> None:
         """Admits records up to the first invalid one, to bound the work a stranger can cause."""
@@ -196,11 +196,10 @@ class IssuerServer:
 
     async def _enrol(self, letter: EnrolmentLetter) -> bytes:
         service = self._issuer_service
-        shared = self._shared_invites
-        if self._heads and service.invites.find(named_invite(letter.sealed)):
+        if service.invites.find(named_invite(letter.sealed)):
             # After a snapshot revert, only the peers know of the later uses and cancellations.
             await self._heads.await_peers(PEER_WAIT_S)
-        if shared and (refusal := await shared.refusal_for(letter.sealed)):
+        if refusal := await self._shared_invites.refusal_for(letter.sealed):
             return refusal.to_body()
         async with self._enrolling:
             reply, ledger, record = await signing.run(service.enrol, letter)
@@ -211,8 +210,8 @@ class IssuerServer:
                 await commit_in_order(self._store, writes)
             if record:
                 await self._admit([record])
-        if shared and ledger is not None:
-            await shared.deliver()
+        if ledger is not None:
+            await self._shared_invites.deliver()
         return reply.to_body()
 
     def _log_refusals(self, event: str) -> None:

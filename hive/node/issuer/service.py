@@ -143,12 +143,12 @@ class IssuerService:
         signers: Signers,
         reader: StoreReader,
         counts: Counter[str],
-        vouching: Vouching | None = None,
-        confirmation: Confirmation | None = None,
-        roster: NodeRoster | None = None,
+        vouching: Vouching,
+        confirmation: Confirmation,
+        roster: NodeRoster,
     ) -> None:
         self._roster = roster
-        self.confirmation = confirmation or Confirmation(trust, own.org)
+        self.confirmation = confirmation
         self.vouching = vouching
         self.trust = trust
         self.reader = reader
@@ -359,7 +359,7 @@ class IssuerService:
     def _require_free_place(self) -> None:
         """Raises `NotPermitted` if the organisation's active nodes fill its quota."""
         org = next(x.record for x in current_orgs(self.trust) if x.record.inception == self.org)
-        count = len(self._roster.active(signing.record_time_ms(), self.org)) if self._roster else 0
+        count = len(self._roster.active(signing.record_time_ms(), self.org))
         if count >= org.node_quota:
             raise NotPermitted(
                 f"the node quota is full: {count} of {org.node_quota} nodes",
@@ -373,7 +373,7 @@ class IssuerService:
             each.record.org == self.org for each in self.trust.named(name, signing.record_time_ms())
         ):
             return True
-        listed = (each.member for each in self._roster.entries()) if self._roster else ()
+        listed = (each.member for each in self._roster.entries())
         return any((each.org, each.name) == (self.org, name) for each in listed)
 
     def _kept(self) -> PutMeta:
@@ -511,11 +511,10 @@ class IssuerService:
         )
 
     def _tagged(self, backends: tuple[str, ...], now_ms: int) -> tuple[str, ...]:
-        return self.vouching.tagged(backends, now_ms) if self.vouching else backends
+        return self.vouching.tagged(backends, now_ms)
 
     def _signed_node(self, record: RecordId) -> None:
-        if self.vouching:
-            self.vouching.signed(record, clocks.read())
+        self.vouching.signed(record, clocks.read())
 
     def _place(self, invite: Invite, request: EnrolmentRequest) -> NodePlace:
         """The place that the invite names, else the one requested, else a cell with room.

@@ -32,7 +32,7 @@ from hive.protocol import refusals
 _SEVERITIES: Final = ("error", "warning", "info")
 
 
-async def diagnose(node: Node, surveyed: Sequence[Finding] = ()) -> View:
+async def diagnose(node: Node, surveyed: Sequence[Finding]) -> View:
     """Every finding, errors first. `surveyed` are those that needed answers of other nodes."""
     await search.try_search(node)
     await embedder.try_model(node)

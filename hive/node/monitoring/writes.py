@@ -143,7 +143,7 @@ def logs_ahead(node: Node) -> list[Head]:
     return [head for heads in own for head in heads if is_too_far_ahead(head.hlc, wall_us)]
 
 
-def with_nodes(node: Node, refusal: Refusal, namespace: str = "") -> Refusal:
+def with_nodes(node: Node, refusal: Refusal, namespace: str) -> Refusal:
     """Adds to a refusal the names of this node and of the nodes that it is waiting for."""
     match refusal.reason:
         case refusals.NOT_FRESH:

@@ -10,7 +10,6 @@ import trio
 
 from hive.addresses import Address, is_numeric
 from hive.errors import TransportError
-from hive.node import clocks
 from hive.protocol import events as ev
 from hive.protocol.machine import Ticked
 from hive.transport.datagrams import events as wire
@@ -22,22 +21,22 @@ from hive.wire.clock import MonotonicUs, Now
 
 class Datagrams:
     """Runs one datagram machine. `transmit` sends a datagram without blocking, `post` delivers
-    events to the peer, and `read` replaces the node's clock."""
+    events to the peer, and `read` is the clock."""
 
     def __init__(
         self,
         machine: DatagramMachine,
         transmit: Callable[[Address, bytes], None],
         post: Callable[[ev.Event], None],
-        read: Callable[[], Now] | None = None,
+        read: Callable[[], Now],
         *,
-        on_version_mismatch: Callable[[wire.VersionsApart], None] = lambda apart: None,
-        receive_buffer_bytes: int | None = None,
+        on_version_mismatch: Callable[[wire.VersionsApart], None],
+        receive_buffer_bytes: int | None,
     ) -> None:
         self.machine = machine
         self.transmit = transmit
         self._post = post
-        self._read = read or clocks.read
+        self._read = read
         self.apart: wire.VersionsApart | None = None
         """The last peer seen that has no protocol version in common with this node."""
         self.on_version_mismatch = on_version_mismatch

@@ -86,6 +86,7 @@ class FallbackDatagrams(Datagrams):
             machine,
             self._transmit,
             post,
+            clocks.read,
             on_version_mismatch=log.version_mismatch,
             receive_buffer_bytes=receive_buffer_bytes,
         )

@@ -292,12 +292,12 @@ class Links:
         config: LinkConfig = LinkConfig(),  # noqa: B008 (frozen)
         dials: trio.CapacityLimiter | None = None,
         *,
-        post_last: Callable[[ev.Event], None] | None = None,
+        post_last: Callable[[ev.Event], None],
     ) -> None:
         self._dials = dials or trio.CapacityLimiter(DIALS_MAX)
         self._carrier = carrier
         self._post = post
-        self._post_last = post_last or post
+        self._post_last = post_last
         self._has_room = has_room
         self._answer = answer
         self._config = config

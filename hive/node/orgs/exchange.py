@@ -34,9 +34,8 @@ from hive.node.orgs.messages import (
 )
 from hive.node.orgs.relay_queries import RelayQueries
 from hive.node.orgs.survey import RELAYED_AT_ONCE_MAX, Located, Survey
-from hive.node.relay.dialling import Exchange, exchange
+from hive.node.relay.dialling import Exchange
 from hive.node.relay.messages import RelayQuery
-from hive.node.relay.relays import address_of
 from hive.node.relay.router import Router
 from hive.node.relay.routes import Route
 from hive.node.reporting.logs import Log
@@ -67,9 +66,8 @@ class RequestExchange:
         key: Callable[[], Signer],
         answer_renewal: Callable[[RenewalQuery, Chain], Awaitable[RenewalAnswer]],
         log: Log,
-        router: Router | None = None,
+        router: Router,
     ) -> None:
-        """Without a `router`, it reaches only the nodes that it can dial."""
         self.addresses = addresses
         self.ledger = ledger
         self._facades = facades
@@ -79,8 +77,8 @@ class RequestExchange:
         self._answer_renewal = answer_renewal
         self._log = log
         self._router = router
-        self._send: Exchange = router.exchange if router else exchange
-        self.relay_queries = router and RelayQueries(
+        self._send: Exchange = router.exchange
+        self.relay_queries = RelayQueries(
             facades=facades, router=router, ask=self._ask_signed, admit=self.admit, log=log
         )
         self._seen_votes: SharedMap[bytes, bool] = SharedMap(SEEN_VOTE_COUNT_MAX, 1)
@@ -109,7 +107,7 @@ class RequestExchange:
             case RenewalQuery.LABEL:
                 query = RenewalQuery.from_body_untrusted(asked.body)
                 return await self._answer_renewal(query, signer)
-            case RelayQuery.LABEL if self.relay_queries:
+            case RelayQuery.LABEL:
                 return await self.relay_queries.answer(RelayQuery.from_body_untrusted(asked.body))
         sender = self._member(signer, asked)
         if asked.body:  # a relay could undo a voter's later vote by repeating an earlier one
@@ -280,7 +278,7 @@ class RequestExchange:
         return await Survey(self, self._facades, self._log).run()
 
     def route_to(self, contact: KnownPeer) -> str:
-        return self._router.route_to(contact) if self._router else address_of(contact)
+        return self._router.route_to(contact)
 
     async def relayed_routes(
         self, orgs: Collection[bytes] | None = None, *, with_unlinked: bool = False
@@ -289,8 +287,7 @@ class RequestExchange:
 
         `with_unlinked` also asks earlier relays, since expired organisations have no links.
         """
-        queries = self.relay_queries
-        return await queries.routes(orgs, with_unlinked=with_unlinked) if queries else {}
+        return await self.relay_queries.routes(orgs, with_unlinked=with_unlinked)
 
     async def answers_through_relay(self, orgs: Collection[bytes]) -> bool:
         """Whether a node of `orgs` does. A relay still lists one that has recently stopped."""

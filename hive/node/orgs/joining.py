@@ -59,9 +59,9 @@ class OrgJoin:
         invite: OrgInvite,
         settings: NodeConfig,
         place: NodePlace,
-        passphrase: Passphrase | None = None,
-        custody: str = "",
-        checkpoint: bytes = b"",
+        passphrase: Passphrase | None,
+        custody: str,
+        checkpoint: bytes,
     ) -> None:
         self._meta = start_from(checkpoint)
         require_org(invite.name, invite.namespaces, invite.assertions)

@@ -43,7 +43,7 @@ class RootSigner:
         founded: Founded,
         keyring: FileKeyring,
         store: LmdbStore,
-        confirmation: Confirmation | None = None,
+        confirmation: Confirmation,
     ) -> None:
         self._confirmation = confirmation
         self._founded, self._keyring, self._store = founded, keyring, store
@@ -116,7 +116,7 @@ class RootSigner:
 
     def _require_confirmed(self, request: Request) -> None:
         """A restored node may have lost the expulsion of another organisation."""
-        if self._confirmation is None or request.kind == ROOT or request.name == self.holder():
+        if request.kind == ROOT or request.name == self.holder():
             return
         orgs = (each.record for each in self._founded.orgs if each.record.name == request.name)
         if any(self._confirmation.is_in_doubt(each.inception) for each in orgs):

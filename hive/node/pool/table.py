@@ -180,12 +180,11 @@ class PoolTable:
             if self._unsaved[entry.key] is entry:
                 del self._unsaved[entry.key]
 
-    async def drop_old(self, confirmed_ms: int | None = None) -> None:
+    async def drop_old(self, confirmed_ms: int) -> None:
         """Takes the confirmed time, so that a clock that has jumped ahead deletes nothing."""
         owners = [(owner, OWNED_COUNT_MAX) for owner in self._grown_owners if owner]
         self._grown_owners = {}
-        now_ms = clocks.now_ms() if confirmed_ms is None else confirmed_ms
-        expired = "DELETE FROM entries WHERE kept_until_ms <= ?", [(now_ms,)]
+        expired = "DELETE FROM entries WHERE kept_until_ms <= ?", [(confirmed_ms,)]
         await self.file.write(expired, (_TRIM, owners))
 
     def stage(self, term: Term, chain: Digest, batch: StagedBatch) -> None:

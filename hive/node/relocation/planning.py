@@ -88,7 +88,7 @@ def writing_order(held: Held) -> tuple[int, int]:
 
 
 async def plan_relocation(
-    node: Finding, finder: CopyFinder, layout: Layout, sources: Sequence[str], invitee: bytes = b""
+    node: Finding, finder: CopyFinder, layout: Layout, sources: Sequence[str], invitee: bytes
 ) -> Plan:
     """What the project's home lacks of the entries in `sources`.
 

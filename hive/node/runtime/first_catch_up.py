@@ -43,7 +43,7 @@ class FirstCatchUp:
         has_seeds: bool,
         is_issuer: bool,
         is_founder: bool,
-        inviter: Inception | None = None,
+        inviter: Inception | None,
     ) -> None:
         """`inviter` is the node that made this one a standby."""
         self._inviter = inviter

@@ -35,7 +35,7 @@ def feeds_ingress(frame: FrameReceived) -> bool:
 class VerifyGroup:
     """The `Verify` effects of consecutive frames that feed ingress."""
 
-    def __init__(self, now_us: int, scale: int = 1) -> None:
+    def __init__(self, now_us: int, scale: int) -> None:
         self.requests: list[Verify] = []
         self._senders: set[PeerId] = set()
         self._bytes_count = 0

@@ -34,7 +34,6 @@ from enum import Enum
 from typing import Final, NamedTuple, TypeAlias
 
 from hive.lazy_dataclass import dataclass
-from hive.node import clocks
 from hive.node.concurrency.origins import (
     CONTROL,
     DIRECT,
@@ -170,10 +169,10 @@ class Inbox:
 
     def __init__(
         self,
-        read: Callable[[], Now] = clocks.read,
-        org_of: Callable[[PeerId], bytes] = lambda peer: b"",
-        origin_of: Callable[[bytes, bytes], bytes] = lambda untrusted, sender_org: DIRECT,
-        is_paused: Callable[[Flow], bool] = lambda flow: False,
+        read: Callable[[], Now],
+        org_of: Callable[[PeerId], bytes],
+        origin_of: Callable[[bytes, bytes], bytes],
+        is_paused: Callable[[Flow], bool],
     ) -> None:
         self._read = read
         self._org_of = org_of

@@ -117,9 +117,7 @@ class Scheduler:
         """True during a local request and for `LATELY_US` after it."""
         return self._waiting_count > 0 or now_us - self._answered_at_us < LATELY_US
 
-    def took_frame(
-        self, size: int, now_us: int, *, is_behind: bool = False, flow: Flow = _ANONYMOUS
-    ) -> None:
+    def took_frame(self, size: int, now_us: int, *, is_behind: bool, flow: Flow) -> None:
         """Starts the pause after a frame of `size` bytes. `is_behind` says that the index lags."""
         self._pauses = {each: at for each, at in self._pauses.items() if at > now_us}
         pause_us = min(PAUSE_US_MAX, PAUSE_SHARE * (FRAME_US + size))

@@ -17,7 +17,7 @@ from hive.errors import (
 from hive.node import clocks
 from hive.node.facades.records import Records
 from hive.node.issuer.service import DEVICE_UNAVAILABLE, IssuerService
-from hive.node.relay.dialling import Exchange, exchange
+from hive.node.relay.dialling import Exchange
 from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import AgentCapReached, RuleSet, WorkloadReply, WorkloadRequest
 from hive.node.workloads.rule_store import RuleStore
@@ -45,7 +45,7 @@ class WorkloadExchange:
         records: Records,
         addresses: Callable[[], Sequence[str]],
         issue: Callable[[Rule, str], Awaitable[RecordId]],
-        send: Exchange = exchange,
+        send: Exchange,
     ) -> None:
         """`issue` gives the record of a subject's agent, and creates the agent if necessary."""
         self._rules, self._own, self._signers, self._issuer = rules, own, signers, issuer

@@ -19,7 +19,7 @@ from hive.node.credentials.tokens import TokenTable
 from hive.node.facades.records import Records
 from hive.node.identity.agents import Agents
 from hive.node.issuer.service import IssuerService
-from hive.node.relay.dialling import Exchange, exchange
+from hive.node.relay.dialling import Exchange
 from hive.node.reporting.logs import Log
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
@@ -70,7 +70,7 @@ class Workloads:
         org_addresses: Callable[[], Sequence[str]],
         spawn: Callable[..., None],
         log: Log,
-        send: Exchange = exchange,
+        send: Exchange,
     ) -> None:
         self._home, self._store, self._spawn, self._log = home, store, spawn, log
         self.rules = RuleStore(store, keyring, signers, issuer, tokens)

@@ -89,6 +89,8 @@ class Links:
             lambda address, datagram: self._transmit(node, address, datagram),
             lambda event: self._on_datagram_event(node, event),
             lambda: self._world.now(node),
+            on_version_mismatch=lambda apart: None,
+            receive_buffer_bytes=None,
         )
         datagrams.on_version_mismatch = lambda mismatch: self._world.note("versions apart")
 

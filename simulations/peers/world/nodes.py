@@ -6,6 +6,8 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from hive.node import clocks
+from hive.node.concurrency.origins import DIRECT
 from hive.node.network.datagrams import Datagrams
 from hive.node.runtime.inbox import Inbox
 from hive.protocol import events as ev
@@ -83,6 +85,11 @@ class Identity:
     is_issuer: bool = False
 
 
+def _unattached_inbox() -> Inbox:
+    """The queue of a node whose peer is not running."""
+    return Inbox(clocks.read, lambda peer: b"", lambda frame, org: DIRECT, lambda flow: False)
+
+
 @dataclass(slots=True, kw_only=True)
 class Node:
     """One node; `peer` is None while it is down."""
@@ -115,7 +122,7 @@ class Node:
     free_us: int = 0
     inbox: deque[tuple[int, NodeEvent]] = field(default_factory=deque)
     """What has arrived while the CPU was busy, as in a socket's buffer."""
-    lanes: Inbox = field(default_factory=Inbox)
+    lanes: Inbox = field(default_factory=_unattached_inbox)
     """The events for the peer, in the queue of a real node."""
     is_draining: bool = False
     """Whether the CPU is working through those two, so that new events must queue."""
@@ -165,7 +172,7 @@ class Node:
             table.clear()
         self.datagrams = None
         self.inbox.clear()
-        self.lanes = Inbox()
+        self.lanes = _unattached_inbox()
         self.is_draining = False
         self.tick_by_us = None
         self.alarm_us = self.power_cut = None

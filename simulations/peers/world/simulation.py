@@ -186,7 +186,12 @@ class World:
         self.links.begin(node, shown, seed)
         peer = self._make(self._config, self.federation.id, own, signed, ports, seed=seed)
         core = peer.core
-        node.lanes = Inbox(partial(self.now, node), core.budgets.org_of, partial(origin_of, core))
+        node.lanes = Inbox(
+            partial(self.now, node),
+            core.budgets.org_of,
+            partial(origin_of, core),
+            is_paused=lambda flow: False,
+        )
         peer.attach_inbox(node.lanes.has_pushes_of)
         for started in self.on_start:
             started(peer, node)

@@ -32,7 +32,15 @@ def invite_for(world, name):
 
 def attempt(invite):
     settings = first_settings("one", "me", address(), "", invite.addresses)
-    return OrgJoin(Path(invite.name), invite, settings, NodePlace("local", "zone-1", "cell-1"))
+    return OrgJoin(
+        Path(invite.name),
+        invite,
+        settings,
+        NodePlace("local", "zone-1", "cell-1"),
+        checkpoint=b"",
+        passphrase=None,
+        custody="",
+    )
 
 
 def test_two_organisations_share_only_what_the_invite_names(world):

@@ -21,7 +21,7 @@ def virtual(test):
 
 class Service:
     def __init__(self):
-        self.queue = CallQueue()
+        self.queue = CallQueue(width=1)
         self.cpu = trio.Lock()
         self.steps = Counter()
         self.outcomes = Counter()

@@ -119,7 +119,7 @@ def test_clients_leave_descriptors_that_the_transport_gives_to_peers(file_count)
 
 @pytest.mark.parametrize("file_count", [256, 512])
 def test_with_few_files_clients_take_only_descriptors_that_peers_cannot(file_count):
-    slots = ConnectionSlots(file_count)
+    slots = ConnectionSlots(file_count, count_max=0)
     assert slots.limit * Use.WAIT.value >= file_count // 4
     assert slots.descriptor_min > file_count // 2
     assert slots.descriptor_min + slots.limit + 2 * slots.pending_limit <= file_count
@@ -136,12 +136,15 @@ def test_an_accepted_connection_moves_to_a_high_descriptor():
 
 
 def test_the_limit_of_macos_allows_five_thousand_watchers():
-    assert ConnectionSlots(connections.MACOS_FILE_COUNT_MAX).limit * Use.WAIT.value >= 5_000
+    assert (
+        ConnectionSlots(connections.MACOS_FILE_COUNT_MAX, count_max=0).limit * Use.WAIT.value
+        >= 5_000
+    )
 
 
 @pytest.mark.parametrize(("file_count", "expected"), [(256, 65), (1_024, 256), (10_240, 2_562)])
 def test_one_agent_gets_over_half_of_few_slots_but_never_all(file_count, expected):
-    slots = ConnectionSlots(file_count)
+    slots = ConnectionSlots(file_count, count_max=0)
     while slots.has_room(slots.count, "greedy", Use.WAIT):
         slots.take(slots.count, "greedy")
     assert slots.count == expected
@@ -153,7 +156,7 @@ def new_scope():
 
 
 def test_busy_agents_leave_room_for_the_call_of_another():
-    slots = ConnectionSlots(65_536)
+    slots = ConnectionSlots(65_536, count_max=0)
     for agent in list(range(40)) * connections.AGENT_CALL_COUNT_MAX:
         with suppress(Overloaded):
             slots.begin_request(agent, is_watch=False)
@@ -164,7 +167,7 @@ def test_busy_agents_leave_room_for_the_call_of_another():
 def test_a_call_that_starts_to_wait_counts_as_a_watch_until_it_ends(monkeypatch):
     monkeypatch.setattr(connections, "AGENT_CALL_COUNT_MAX", 1)
     monkeypatch.setattr(connections, "AGENT_WATCH_COUNT_MAX", 1)
-    node = Mock(connections=ConnectionSlots(1_024))
+    node = Mock(connections=ConnectionSlots(1_024, count_max=0))
     first = new_scope()
     second = new_scope()
     with Admission(node, "agent", first):
@@ -180,7 +183,7 @@ def test_a_call_that_starts_to_wait_counts_as_a_watch_until_it_ends(monkeypatch)
 
 
 def test_a_pool_of_32_callers_is_admitted_with_256_open_files(held):
-    slots = ConnectionSlots(256)
+    slots = ConnectionSlots(256, count_max=0)
     for _ in range(32):
         held(Admission(Mock(connections=slots), "pool", new_scope()))
     assert slots.count == 32

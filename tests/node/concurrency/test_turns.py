@@ -136,7 +136,7 @@ async def test_agents_share_time_and_not_calls():
 
 @virtual
 async def test_a_waiting_call_holds_no_turn_and_is_not_charged():
-    queue = CallQueue()
+    queue = CallQueue(width=1)
 
     async def poll():
         turn = await queue.take(LaneKey("agent", "other"), "changes", HTTP)

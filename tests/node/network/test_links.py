@@ -51,7 +51,15 @@ class End:
         self.others: dict[PeerId, End] = {}
         """The other ends, which this one can ask by datagram to open a stream."""
         self.carrier = LoopbackStreams(network, StreamConfig(), (self.host, 1), own)
-        self.links = Links(self.carrier, self._post, self._has_room, self._at_desk, CONFIG, dials)
+        self.links = Links(
+            self.carrier,
+            self._post,
+            self._has_room,
+            self._at_desk,
+            CONFIG,
+            dials,
+            post_last=self._post,
+        )
 
     def _post(self, event: ev.Event) -> None:
         """Records the event, and reopens a missing stream as `Neighbours` would."""

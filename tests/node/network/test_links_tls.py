@@ -30,7 +30,10 @@ def with_link(scene):
         return False
 
     async def main():
-        here, there = (Links(each, post, has_room, answer) for each in (pair.client, pair.server))
+        here, there = (
+            Links(each, post, has_room, answer, post_last=post)
+            for each in (pair.client, pair.server)
+        )
         async with trio.open_nursery() as nursery:
             await nursery.start(here.run, [])
             (port,) = await nursery.start(there.run, [pair.listen_at])

@@ -75,7 +75,15 @@ def test_a_relay_cannot_redeem_an_invite_or_forge_its_answer(in_three):
         await flow.prepare()
         invite = parse_invite(flow.invited["invite"])
         honest = flow.joining
-        thief = OrgJoin(honest._path.with_name("thief"), invite, honest._settings, honest._place)
+        thief = OrgJoin(
+            honest._path.with_name("thief"),
+            invite,
+            honest._settings,
+            honest._place,
+            checkpoint=b"",
+            passphrase=None,
+            custody="",
+        )
         guess = invite.secret[:12] + bytes(20)  # all that the route reveals
 
         async def redeem(payload, pass_on):

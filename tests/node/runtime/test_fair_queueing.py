@@ -18,7 +18,6 @@ from hive.node import clocks
 from hive.node.reporting.logs import Log
 from hive.node.reporting.metrics import Metrics
 from hive.node.runtime.driver import QUEUE_COUNT_MAX, Driver
-from hive.node.runtime.followers.indexer import Indexer
 from hive.node.runtime.workers import Verifiers
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords
@@ -26,6 +25,7 @@ from hive.protocol.machine import Verify
 from hive.protocol.messages import Deltas, Push
 from hive.protocol.reconciliation.messages import Served
 from hive.wire.schema import label_of_untrusted
+from tests.support.node.builders import make_indexer
 from tests.support.protocol.peer_world import three
 
 
@@ -55,7 +55,18 @@ def driver_of(scene, handle=None):
     own = {"deadline": 2**62, "handle": handle, "attach_inbox": lambda has_pushes_of: None}
     peer = SimpleNamespace(**(vars(scene.peer) | own))
     store, log = scene.core.reader, Log(io.StringIO(), "error")
-    return Driver(peer, store, None, Indexer(store, None), metrics=Metrics(), log=log)
+    return Driver(
+        peer,
+        store,
+        None,
+        make_indexer(store, None),
+        metrics=Metrics(),
+        log=log,
+        on_news=lambda news: None,
+        issuers_changed=lambda: None,
+        evaluate=None,
+        damage_found=lambda: None,
+    )
 
 
 def handled(scene, monkeypatch, events, *, is_awaited=True, effects=()):

@@ -71,7 +71,7 @@ def test_a_starved_node_gathers_an_old_backlog_for_longer(in_world, waited_s, is
 
 
 def group_with(payload, check_count=2):
-    group = VerifyGroup(0)
+    group = VerifyGroup(0, scale=1)
     group.add(ev.FrameReceived(b"sender", payload), [Verify(1, (None,) * check_count)])
     return group
 

@@ -35,6 +35,7 @@ from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.protocol.settings.governance import LEASE_US
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId
+from tests.support.node.builders import make_inbox
 
 FLOODER, HONEST = PeerId(b"f" * 20), PeerId(b"h" * 20)
 
@@ -50,7 +51,7 @@ def test_a_flood_delays_an_honest_peer_by_one_frame_and_local_events_not_at_all(
     """Threat (malicious peer): Flooding.
     Defence: Round-robin queues; local work goes first.
     """
-    inbox = Inbox()
+    inbox = make_inbox()
     for number in range(4_000):
         inbox.put(FrameReceived(FLOODER, number.to_bytes(2, "big")))
     inbox.put(FrameReceived(HONEST, b"honest"))
@@ -67,7 +68,7 @@ def test_pushes_overtake_a_reply_in_order_but_do_not_starve_it_or_pass_a_new_str
         envelope = bytes([number]) * (MESSAGE_BYTES // 3)
         return FrameReceived(HONEST, Push(1, 0, b"", (envelope,)).to_body())
 
-    inbox, opened = Inbox(), StreamOpened(HONEST)
+    inbox, opened = make_inbox(), StreamOpened(HONEST)
     reply = [FrameReceived(HONEST, Deltas((each,)).to_body()) for each in (b"a", b"b")]
     small = FrameReceived(HONEST, Push(1, 0, b"", (b"small",)).to_body())
     for event in (opened, *reply, push(1), push(2), push(3), small):
@@ -76,7 +77,7 @@ def test_pushes_overtake_a_reply_in_order_but_do_not_starve_it_or_pass_a_new_str
 
 
 def test_only_stream_frames_wait_while_the_disk_lags() -> None:
-    inbox = Inbox()
+    inbox = make_inbox()
     inbox.put(FrameReceived(FLOODER, b"flood"))
     assert not inbox.has_next(with_streams=False)
     assert inbox.take(with_streams=False) is None
@@ -89,7 +90,7 @@ def test_only_stream_frames_wait_while_the_disk_lags() -> None:
 
 
 def test_endless_local_events_do_not_starve_peers() -> None:
-    inbox = Inbox()
+    inbox = make_inbox()
     inbox.put(FrameReceived(HONEST, b"honest"))
     for _ in range(1_000):
         inbox.put(Ticked())
@@ -99,7 +100,7 @@ def test_endless_local_events_do_not_starve_peers() -> None:
 
 def test_handshakes_from_unknown_peers_are_bounded_and_delay_neither_users_nor_peers() -> None:
     """A greeting costs its sender two datagrams, and this node the verification of a chain."""
-    inbox = Inbox()
+    inbox = make_inbox()
     answer = Greeted(b"answer", Endpoint("192.0.2.1", 7), (b"record",), is_called=True)
     inbox.put(answer)
     for number in range(3 * DATAGRAMS_OF_PEER_MAX):
@@ -113,7 +114,7 @@ def test_handshakes_from_unknown_peers_are_bounded_and_delay_neither_users_nor_p
 
 
 def test_queued_datagrams_of_one_peer_are_bounded_and_the_newest_are_kept() -> None:
-    inbox = Inbox()
+    inbox = make_inbox()
     for number in range(3 * DATAGRAMS_OF_PEER_MAX):
         inbox.put(DatagramOpened(FLOODER, MEMBERSHIP, number.to_bytes(2, "big")))
     inbox.put(DatagramOpened(HONEST, MEMBERSHIP, b"ping"))
@@ -124,7 +125,7 @@ def test_queued_datagrams_of_one_peer_are_bounded_and_the_newest_are_kept() -> N
 
 def test_an_overloaded_node_drops_only_stale_discovery_requests() -> None:
     now_us = 0
-    inbox = Inbox(lambda: Now(now_us, 0))
+    inbox = make_inbox(lambda: Now(now_us, 0))
     old, fresh = (DatagramOpened(HONEST, DISCOVERY, encode_message(Ping(n))) for n in (8, 9))
     answer = DatagramOpened(HONEST, DISCOVERY, encode_message(Pong(8)))
     probe = DatagramOpened(HONEST, MEMBERSHIP, old.untrusted_payload)
@@ -147,7 +148,7 @@ def test_an_overloaded_node_drops_only_stale_discovery_requests() -> None:
 def test_the_events_of_one_stream_keep_their_order_and_none_is_lost(
     said: list[tuple[PeerId, str]],
 ) -> None:
-    inbox = Inbox()
+    inbox = make_inbox()
     put: list[Event] = []
     for number, (peer, what) in enumerate(said):
         match what:
@@ -169,7 +170,7 @@ def _peer_of(event: Event) -> PeerId:
 
 
 def test_leases_and_freshness_go_before_anchors_and_bulk_data_even_while_the_disk_lags() -> None:
-    inbox = Inbox()
+    inbox = make_inbox()
     others = [
         FrameReceived(HONEST, Deltas((b"bulk",)).to_body()),
         FrameReceived(HONEST, WantBranches((1,)).to_body()),
@@ -187,7 +188,7 @@ def test_leases_and_freshness_go_before_anchors_and_bulk_data_even_while_the_dis
 
 
 def test_no_push_overtakes_its_records_or_an_earlier_report() -> None:
-    inbox = Inbox(origin_of=lambda frame, sender_org: frame[-1:])
+    inbox = make_inbox(origin_of=lambda frame, sender_org: frame[-1:])
     batches = [
         [
             FrameReceived(HONEST, message.to_body())
@@ -210,7 +211,7 @@ def test_no_push_overtakes_its_records_or_an_earlier_report() -> None:
 
 def test_probes_do_not_pile_up_between_batches_that_take_a_second() -> None:
     now_us = 0
-    inbox = Inbox(lambda: Now(now_us, 0))
+    inbox = make_inbox(lambda: Now(now_us, 0))
     batch = FrameReceived(FLOODER, b"batch")
     pings = [DatagramOpened(HONEST, MEMBERSHIP, b"ping")] * 40
     inbox.put(batch)
@@ -222,7 +223,7 @@ def test_probes_do_not_pile_up_between_batches_that_take_a_second() -> None:
 
 
 def test_a_flood_of_lease_requests_leaves_other_frames_a_turn() -> None:
-    inbox, honest = Inbox(), FrameReceived(HONEST, b"honest")
+    inbox, honest = make_inbox(), FrameReceived(HONEST, b"honest")
     for nonce in range(100):
         inbox.put(FrameReceived(FLOODER, Read(nonce).to_body()))
     inbox.put(honest)
@@ -232,7 +233,7 @@ def test_a_flood_of_lease_requests_leaves_other_frames_a_turn() -> None:
 
 def test_expired_and_retransmitted_governance_requests_are_dropped() -> None:
     now_us = 0
-    inbox = Inbox(lambda: Now(now_us, now_us))
+    inbox = make_inbox(lambda: Now(now_us, now_us))
     expired, wanted = (FrameReceived(HONEST, Read(nonce).to_body()) for nonce in (1, 2))
     for event in (wanted, expired):
         inbox.put(event)
@@ -244,7 +245,7 @@ def test_expired_and_retransmitted_governance_requests_are_dropped() -> None:
 
 
 def test_a_lease_does_not_wait_for_the_whole_backlog_of_a_replaced_stream() -> None:
-    inbox, lease = Inbox(), FrameReceived(HONEST, Read(1).to_body())
+    inbox, lease = make_inbox(), FrameReceived(HONEST, Read(1).to_body())
     backlog = [FrameReceived(HONEST, number.to_bytes(2)) for number in range(1_000)]
     for event in (*backlog, StreamClosed(HONEST)):
         inbox.put(event)

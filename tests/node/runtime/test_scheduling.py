@@ -9,7 +9,13 @@ import trio.testing
 
 from hive.errors import HiveError
 from hive.node import clocks
-from hive.node.runtime.scheduling import BETWEEN_US, BETWEEN_US_MAX, PAUSE_US_MAX, Scheduler
+from hive.node.runtime.scheduling import (
+    _ANONYMOUS,
+    BETWEEN_US,
+    BETWEEN_US_MAX,
+    PAUSE_US_MAX,
+    Scheduler,
+)
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.events import FrameReceived
 from hive.protocol.machine import Ticked
@@ -67,7 +73,7 @@ def test_a_slower_request_keeps_frames_paused_longer_after_its_reply(
 ) -> None:
     precedence = Scheduler()
     precedence.begin()
-    precedence.took_frame(2**20, took_us)
+    precedence.took_frame(2**20, took_us, flow=_ANONYMOUS, is_behind=False)
     precedence.end(0, took_us)
     assert frames_at_us(precedence) == took_us + kept_us
 
@@ -76,7 +82,7 @@ def test_a_lagging_index_lengthens_the_pause_after_bulk_frames_only() -> None:
     def pause_us(size: int, is_behind: bool) -> int:
         precedence = Scheduler()
         precedence.begin()
-        precedence.took_frame(size, 0, is_behind=is_behind)
+        precedence.took_frame(size, 0, is_behind=is_behind, flow=_ANONYMOUS)
         return frames_at_us(precedence)
 
     assert pause_us(10_000, is_behind=True) == 4 * pause_us(10_000, is_behind=False)

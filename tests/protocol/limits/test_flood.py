@@ -13,7 +13,6 @@ from typing import Protocol
 import pytest
 
 from hive.node.runtime.driver import QUEUE_COUNT_MAX
-from hive.node.runtime.inbox import Inbox
 from hive.protocol import events as ev
 from hive.protocol.commands import Authored
 from hive.protocol.discovery.messages import Find, encode_message
@@ -23,6 +22,7 @@ from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId, PeerId
 from simulations.peers.world.federation import Federation
 from tests.protocol.peer_history import COMMONS, log, pen, tell
+from tests.support.node.builders import make_inbox
 from tests.support.protocol.peer_federation import EU, found
 from tests.support.protocol.peer_world import LATENCY_US, Node, World
 
@@ -135,8 +135,8 @@ def slowest_us(inbox: Waiting, *, is_flooded: bool) -> tuple[int, int]:
 @pytest.mark.slow
 @pytest.mark.release
 def test_junk_at_ten_times_its_budget_at_most_doubles_an_honest_peers_delay() -> None:
-    quiet_us, _ = slowest_us(Inbox(), is_flooded=False)
-    flooded_us, waiting = slowest_us(Inbox(), is_flooded=True)
+    quiet_us, _ = slowest_us(make_inbox(), is_flooded=False)
+    flooded_us, waiting = slowest_us(make_inbox(), is_flooded=True)
     print(f"\np99 of an honest write: {quiet_us} us in quiet, {flooded_us} us under junk")
     assert flooded_us <= 2 * quiet_us
     assert waiting <= QUEUE_COUNT_MAX
@@ -178,7 +178,10 @@ def slowest_own_us(inbox: Waiting, flood_count: int) -> int:
 
 @pytest.mark.slow
 def test_valid_deltas_of_one_organisation_at_most_double_the_write_latency_of_another() -> None:
-    quiet_us, flooded_us = slowest_own_us(Inbox(), 0), slowest_own_us(Inbox(), FLOOD_DELTAS)
+    quiet_us, flooded_us = (
+        slowest_own_us(make_inbox(), 0),
+        slowest_own_us(make_inbox(), FLOOD_DELTAS),
+    )
     print(f"\np99 of an own write: {quiet_us} us in quiet, {flooded_us} us under valid deltas")
     assert flooded_us <= 2 * quiet_us
     first_come_us = slowest_own_us(FirstCome(), FLOOD_DELTAS)

@@ -51,7 +51,9 @@ class Private(Governed):
                 return
             driver = SimpleNamespace(peer=node.peer, store=node.store)
             driver.facades = Facades(driver)
-            aggregator = self.aggregators.setdefault(node.peer, Aggregator(driver))
+            aggregator = self.aggregators.setdefault(
+                node.peer, Aggregator(driver, is_current=lambda: True)
+            )
             self.ask(node, Computed(effect.ticket, trio.run(aggregator.compute, effect)))
             return
         if (

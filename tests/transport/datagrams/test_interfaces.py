@@ -8,6 +8,7 @@ import trio
 import trio.testing
 
 from hive.addresses import Address
+from hive.node import clocks
 from hive.node.network.datagrams import Datagrams
 from hive.transport.datagrams import packets
 from hive.transport.datagrams.events import Dialled
@@ -29,7 +30,14 @@ async def sources(untrusted: bytes) -> dict[int, Address]:
     first, second = (LoopbackCarrier(network, address) for address in (FIRST, SECOND))
     other = LoopbackCarrier(network, ELSEWHERE)
     interfaces = Interfaces((first, second))
-    datagrams = Datagrams(World().host("alice").machine, interfaces.transmit, lambda event: None)
+    datagrams = Datagrams(
+        World().host("alice").machine,
+        interfaces.transmit,
+        lambda event: None,
+        read=clocks.read,
+        on_version_mismatch=lambda apart: None,
+        receive_buffer_bytes=None,
+    )
     async with trio.open_nursery() as nursery:
         nursery.start_soon(datagrams.receive, second, interfaces, lambda bring: bring())
         second.put(ELSEWHERE, untrusted)

@@ -82,7 +82,7 @@ class IndexFollower(StoreFollower):
     async def _index_rows(self, rows: Sequence[int], bytes_max: int, *, is_ahead: bool) -> int:
         """Indexes what `_load` returns for these rows, and returns the last row that it covered."""
 
-    def allow_reads_ahead(self, own_writer: bytes, confirmed_row: int = 0) -> None:
+    def allow_reads_ahead(self, own_writer: bytes, confirmed_row: int) -> None:
         """For a daemon. A command's read indexes everything, because no background loop will."""
         self._own_writer = own_writer
         self._backlog.confirm_up_to(confirmed_row)

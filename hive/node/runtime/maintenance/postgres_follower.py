@@ -70,7 +70,7 @@ class PostgresFollower(StoreFollower):
         driver: Driver,
         *,
         is_copy: bool,
-        on_stale: Callable[[], None] = lambda: None,
+        on_stale: Callable[[], None],
     ) -> None:
         super().__init__(store, is_local=False)
         own = driver.facades.own

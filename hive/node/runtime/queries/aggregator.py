@@ -51,7 +51,7 @@ class Aggregator(StoreFollower):
     failures = (Exception,)  # a broken OpenDP installation must not stop the node
     gather_s = GATHER_S
 
-    def __init__(self, driver: Driver, is_current: Callable[[], bool] = lambda: True) -> None:
+    def __init__(self, driver: Driver, is_current: Callable[[], bool]) -> None:
         super().__init__(driver.store)
         self._is_current = is_current
         self._driver, self._facades = driver, driver.facades

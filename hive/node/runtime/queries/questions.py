@@ -52,13 +52,14 @@ class Questions:
         self,
         driver: Driver,
         graph: GraphIndexer,
-        vectoriser: Vectoriser | None = None,
-        aggregator: Aggregator | None = None,
+        vectoriser: Vectoriser,
+        aggregator: Aggregator,
+        is_current: Callable[[], bool],
     ) -> None:
         self._vectoriser = vectoriser
         self._driver, self._graph, self._facades = driver, graph, driver.facades
-        self.aggregator = aggregator or Aggregator(driver, lambda: self.is_current())
-        self.is_current: Callable[[], bool] = lambda: True
+        self.aggregator = aggregator
+        self._is_current = is_current
         """An answer to another node cannot carry a warning, so it is declined while this fails."""
         self._limiters: dict[bytes, trio.CapacityLimiter] = {}
         self.evaluators: dict[str, Callable[[Evaluate], Awaitable[Findings]]] = {
@@ -78,7 +79,7 @@ class Questions:
             with trio.move_on_after(EVALUATION_S_MAX):
                 async with limiter:
                     findings = await self.evaluators[job.kind](job)
-            if not self.is_current():
+            if not self._is_current():
                 findings = Findings(reason="stale")
         except MalformedFrame:
             findings = Findings(reason="unsupported")
@@ -98,8 +99,7 @@ class Questions:
         query = Query(
             asked.text, job.namespaces, asked.count, asked.is_exact, filter, asked.is_keyword, folds
         )
-        if self._vectoriser:
-            query = await self._vectoriser.prepare_for_peer(query, job.agent.org)
+        query = await self._vectoriser.prepare_for_peer(query, job.agent.org)
         page = await index.rank(query)
         hits = list({each.delta_id: each for each in (*page.hits, *page.rivals)}.values())
         # Take the hits' duplicates round-robin, so that one hit with many cannot fill the answer.

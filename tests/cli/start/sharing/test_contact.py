@@ -1,5 +1,6 @@
 """A joiner tries every address that its invite lists."""
 
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -13,6 +14,8 @@ from hive.federation.project_invites import ProjectInvite
 from hive.node.issuer import inviter
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
 
+ask_directly = partial(inviter.ask_inviter, proxy=None, decrypt=lambda sealed: None)
+
 
 def test_a_joiner_passes_over_silent_addresses_and_other_nodes(monkeypatch):
     replies = {"stranger": EnrolmentReply(b"", b""), "inviter": EnrolmentReply(b"sealed", b"")}
@@ -23,7 +26,7 @@ def test_a_joiner_passes_over_silent_addresses_and_other_nodes(monkeypatch):
         return replies[address].to_body()
 
     def ask(*addresses):
-        return trio.run(inviter.ask_inviter, addresses, EnrolmentLetter(bytes(200)))
+        return trio.run(ask_directly, addresses, EnrolmentLetter(bytes(200)))
 
     monkeypatch.setattr(inviter, "exchange", exchange)
     assert ask("home", "stranger", "inviter") == replies["inviter"]
@@ -42,7 +45,7 @@ def test_an_address_that_loses_packets_delays_a_joiner_by_a_quarter_second(monke
 
     async def ask():
         letter = EnrolmentLetter(bytes(200))
-        await inviter.ask_inviter(["wifi", "dock", "vpn"], letter, on_answer=answered.append)
+        await ask_directly(["wifi", "dock", "vpn"], letter, on_answer=answered.append)
         return trio.current_time()
 
     answered = []

@@ -38,6 +38,7 @@ from hive.search.index import Entry, SearchIndex, SearchIndexConfig
 from hive.search.storage.hnsw import VectorsConfig
 from hive.search.storage.tombstones import TombstoneLog
 from hive.store.memory_store import MemoryStore
+from tests.support.node.builders import make_indexer
 from tests.support.node.node_world import living, run, until
 from tests.support.store.store_deltas import chain_of, pen, put
 
@@ -64,7 +65,7 @@ def test_snapshots_during_a_long_backlog_take_at_most_a_fiftieth_of_the_time(
     store = MemoryStore()
     store.apply(put(chain_of(COUNT)))
     projection = Watched(tmp_path)
-    following = Indexer(store, lambda: projection)
+    following = make_indexer(store, lambda: projection)
     trio.run(following.catch_up)
     assert projection.last_row == COUNT
     assert projection.saves
@@ -86,7 +87,7 @@ def test_a_query_behind_a_backlog_is_counted_as_waiting_and_goes_before_a_snapsh
         counts.append(following.waiting_count)
         return projection
 
-    following = Indexer(store, make)
+    following = make_indexer(store, make)
     assert trio.run(following.read, lambda index: index.last_row) == store.last_row()
     assert (counts, following.waiting_count, projection.saves) == ([1], 0, [])
 
@@ -119,7 +120,7 @@ def followed(is_awaited: bool, meanwhile: Callable[[Indexer], Awaitable[None]]) 
     """Indexes a long backlog in the background until `meanwhile` returns."""
     store, projection = MemoryStore(), Counted()
     store.apply(put(chain_of(COUNT)))
-    following = Indexer(store, lambda: projection)
+    following = make_indexer(store, lambda: projection)
     following.start()
 
     trio.run(in_background, following, is_awaited, meanwhile)
@@ -182,7 +183,7 @@ def test_hnsw_graphs_grow_in_the_background_in_smaller_steps_while_a_client_wait
     monkeypatch.setattr(indexer, "GATHER_S", 0)
     store, projection = MemoryStore(), Graphed()
     store.apply(put(chain_of(2 * FEW_GRAPHED_ROWS)))
-    following = Indexer(store, lambda: projection)
+    following = make_indexer(store, lambda: projection)
 
     async def main() -> None:
         await following.catch_up()
@@ -199,7 +200,7 @@ def test_a_crash_loses_little_of_the_hnsw_graphs(tmp_path: Path, monkeypatch: An
     monkeypatch.setattr(indexer, "SAVE_SHARE", 0)
     store, projection = MemoryStore(), Graphed(tmp_path)
     store.apply(put(chain_of(COUNT)))
-    following = Indexer(store, lambda: projection)
+    following = make_indexer(store, lambda: projection)
 
     async def main() -> None:
         async with trio.open_nursery() as nursery:
@@ -222,7 +223,9 @@ def test_recall_answers_while_the_disk_has_no_room_for_a_snapshot(
     store, failures = MemoryStore(), list[str]()
     deltas = chain_of(COUNT)
     store.apply(put(deltas))
-    following = Indexer(store, lambda: SearchIndex(tmp_path, StaticEmbedder()), failures.append)
+    following = make_indexer(
+        store, lambda: SearchIndex(tmp_path, StaticEmbedder()), failures.append
+    )
     namespaces = (deltas[0].header.namespace,)
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (400_000, limits[1]))
@@ -241,7 +244,7 @@ def test_reading_the_indexers_position_does_not_block_while_the_index_opens() ->
     may_open = threading.Event()
     store, projection = MemoryStore(), Counted()
     store.apply(put(chain_of(3)))
-    following = Indexer(store, lambda: projection if may_open.wait(30) else Counted())
+    following = make_indexer(store, lambda: projection if may_open.wait(30) else Counted())
     opening = threading.Thread(target=trio.run, args=(following.catch_up,))
     opening.start()
     assert following.followed_row is None
@@ -267,7 +270,7 @@ def test_a_row_written_while_the_indexer_skips_truncated_rows_is_indexed() -> No
     gone, kept = chain_of(3), chain_of(1, pen("bob"))
     store, projection = Busy(kept), Counted()
     store.apply([*put(gone), Truncate(gone[0].header.chain, 0)])
-    following = Indexer(store, lambda: projection)
+    following = make_indexer(store, lambda: projection)
     trio.run(following.catch_up)
     trio.run(following.catch_up)
     assert projection.last_delta == kept[0].id
@@ -282,7 +285,7 @@ def test_startup_removes_only_the_erased_rows_that_the_index_still_has(
     make = partial(SearchIndex, tmp_path, StaticEmbedder())
 
     def taken_out() -> list[int]:
-        following = Indexer(store, make)
+        following = make_indexer(store, make)
         trio.run(following.apply_erasures)
         rows = TombstoneLog(tmp_path / "forgotten").rows()
         trio.run(following.catch_up)
@@ -312,7 +315,7 @@ def test_a_bulk_erasure_is_applied_in_small_steps() -> None:
     """Otherwise revoking an agent with 10,000 memories would stop recall for half a minute."""
     store, projection = MemoryStore(), Forgetful()
     store.apply(put(chain_of(COUNT)))
-    following = Indexer(store, lambda: projection)
+    following = make_indexer(store, lambda: projection)
     trio.run(following.catch_up)
     following.store_changed(range(1, COUNT))
     trio.run(following.apply_erasures)
@@ -399,7 +402,7 @@ def test_keys_store_and_index_are_private_in_an_existing_public_folder(tmp_path:
 
 def test_only_quick_queries_run_on_the_event_loop(monkeypatch: Any) -> None:
     store, deltas = MemoryStore(), chain_of(FEW_ROWS + 4)
-    following = Indexer(store, lambda: SearchIndex(None, StaticEmbedder()))
+    following = make_indexer(store, lambda: SearchIndex(None, StaticEmbedder()))
     query = Query("memory", (deltas[0].header.namespace,), 10)
 
     async def is_on_loop(asked: Query | None) -> bool:
@@ -453,7 +456,7 @@ def test_a_quick_query_does_not_block_the_event_loop_while_a_thread_uses_the_ind
         def is_quick(self, query: Query) -> bool:
             return True
 
-    following = Indexer(MemoryStore(), lambda: Quick(None, StaticEmbedder()))
+    following = make_indexer(MemoryStore(), lambda: Quick(None, StaticEmbedder()))
 
     def use_index(_) -> None:
         entered.set()

@@ -5,12 +5,12 @@ import threading
 import pytest
 import trio
 
-from hive.node.runtime.followers.indexer import Indexer
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex
 from hive.search.storage.segments import columns, segment
 from hive.search.storage.segments.files import MappedFile
 from hive.store.memory_store import MemoryStore
+from tests.support.node.builders import make_indexer
 from tests.support.store.store_deltas import chain_of, pen, put
 
 pytestmark = pytest.mark.integration
@@ -33,7 +33,7 @@ def store(tmp_path, monkeypatch):
 
 
 def indexer_of(store, folder):
-    return Indexer(store, lambda: SearchIndex(folder, EMBEDDER, is_lazy=True))
+    return make_indexer(store, lambda: SearchIndex(folder, EMBEDDER, is_lazy=True))
 
 
 def test_the_first_read_of_a_damaged_namespace_is_complete(store, tmp_path, monkeypatch):
