@@ -16,7 +16,6 @@ from typing import NamedTuple
 import hive
 from hive.custody.folder import UNLOCK_FILE
 from hive.errors import ConfigError, HiveError
-from hive.node.outdated import RESTART_HINT as RESTART_HINT
 
 FILE, PID_FILE = "node.build", "node.pid"
 

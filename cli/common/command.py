@@ -14,9 +14,10 @@ import click
 
 from hive.errors import ConfigError, HiveError, NotYetDurable, ResourceError, StoreError
 from hive.files import DanglingLink, cause_of
+from hive.node.outdated import RESTART_HINT
 from hive.paths import NO_USER_FOLDER, read_path
 
-from .builds import RESTART_HINT, is_unknown_to_node
+from .builds import is_unknown_to_node
 from .flags import check_repeated, warn_ignored
 from .inputs import NamedPath, UserPath
 from .output import Failure

@@ -199,7 +199,8 @@ class Job:
         return f"{self.source}/{relative}" if self.source else relative
 
     def location_of(self, file: Path) -> str:
-        from hive.importers.model import named_location, typed_path
+        from hive.importers.model import typed_path
+        from hive.store.import_history import named_location
 
         if self.source:
             return (named_location(self.source) / file.relative_to(self.path)).as_posix()

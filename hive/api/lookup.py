@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import Call
-from hive.api.calls.drafts import checked_key
+from hive.api.calls.content import checked_key
 from hive.api.calls.filters import orgs_named
 from hive.api.calls.mistakes import namespace_warnings
 from hive.api.calls.schema import ECHO_MAX

@@ -470,11 +470,6 @@ class Api:
                 return await acknowledge(call, result)
         return result
 
-    @property
-    def verbs(self) -> Mapping[str, Verb]:
-        """Every operation as a method, by name."""
-        return {name: partial(self._method, each) for name, each in operations().items()}
-
     def __getattr__(self, name: str) -> Verb:
         found = find_operation(name)
         if found is None:

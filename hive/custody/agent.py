@@ -14,7 +14,8 @@ import struct
 from pathlib import Path
 from typing import Final
 
-from hive.custody.signer import CustodyUnavailable, MissingKey, require_genuine
+from hive.custody.signer import MissingKey, require_genuine
+from hive.errors import CustodyUnavailable
 from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.keys import ED25519, SIGNATURE_BYTES, PublicKey, is_sound, signing_bytes
 from hive.wire.ids import Digest

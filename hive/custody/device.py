@@ -36,15 +36,8 @@ from typing import Final, Protocol, Self, TypeVar
 from hive.custody import pins
 from hive.custody.keyfile import DeviceKey, write_private
 from hive.custody.location import PKCS11, Location, is_device, parse
-from hive.custody.signer import (
-    CustodyUnavailable,
-    Lifetime,
-    Signer,
-    Throttled,
-    WrongPin,
-    require_genuine,
-)
-from hive.errors import ConfigError, HiveError, StoreError
+from hive.custody.signer import Lifetime, Signer, Throttled, WrongPin, require_genuine
+from hive.errors import ConfigError, CustodyUnavailable, HiveError, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.keys import ED25519, P256, PublicKey, from_point, low_s, signing_bytes
 from hive.wire.ids import ZERO_DIGEST, Digest

@@ -13,16 +13,8 @@ from typing import Annotated, Final
 
 from hive.custody.agent import AgentKey, AgentSigner, list_keys
 from hive.custody.keyfile import read_private, write_private
-from hive.custody.signer import (
-    CorruptKeyFile,
-    CustodyUnavailable,
-    KeyExists,
-    MissingKey,
-    check_name,
-    misnamed,
-    missing,
-)
-from hive.errors import MalformedFrame
+from hive.custody.signer import CorruptKeyFile, KeyExists, MissingKey, check_name, misnamed, missing
+from hive.errors import CustodyUnavailable, MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import PublicKey

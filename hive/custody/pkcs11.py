@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from hive.custody.location import Location
-from hive.custody.signer import CustodyUnavailable, WrongPin
-from hive.errors import ConfigError
+from hive.custody.signer import WrongPin
+from hive.errors import ConfigError, CustodyUnavailable
 
 _PIN_ERRORS: Final = {
     **dict.fromkeys(("PinIncorrect", "PinInvalid", "PinLenRange"), "wrong PIN"),

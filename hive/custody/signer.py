@@ -7,8 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, Protocol, TypeAlias
 
-from hive.errors import ConfigError, NotPermitted, StateError, StoreError
-from hive.errors import CustodyUnavailable as CustodyUnavailable
+from hive.errors import ConfigError, CustodyUnavailable, NotPermitted, StateError, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.keys import ED25519, Ed25519Key, P256Key, PublicKey, SigningKey, verify_bytes
 from hive.wire.ids import Digest

@@ -23,8 +23,8 @@ import httpx2
 
 from hive.authorities import client_context
 from hive.custody.location import Location
-from hive.custody.signer import CustodyUnavailable, Lifetime, Throttled, WrongPin
-from hive.errors import ConfigError
+from hive.custody.signer import Lifetime, Throttled, WrongPin
+from hive.errors import ConfigError, CustodyUnavailable
 from hive.trust.crypto.keys import point_of_pem
 
 _REPLY_BYTES_MAX: Final = 65_536

@@ -18,7 +18,6 @@ from hive.trust.capability import (
     ASSERTION_COUNT_MAX,
     CAPABILITY_COUNT_MAX,
     NAME_BYTES_MAX,
-    NAMESPACE_BYTES_MAX,
     REGION_COUNT_MAX,
 )
 from hive.trust.crypto.armour import armour, unarmour
@@ -26,7 +25,7 @@ from hive.trust.crypto.keys import SEED_BYTES, PublicKey
 from hive.trust.identity.issuing import NODE_QUOTA, identity_of, org_inception
 from hive.trust.records import KEY_COUNT_MAX, RECORD_BYTES_MAX, IssuerRecord, RootRecord
 from hive.wire.codec import Array, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, Inception
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, Inception
 from hive.wire.schema import Many, Record, record
 
 CARD: Final = "HIVE ORGANISATION CARD"

@@ -12,12 +12,7 @@ from typing import Annotated, Final
 from hive.errors import MalformedFrame
 from hive.federation.cards import Card
 from hive.lazy_dataclass import dataclass
-from hive.trust.capability import (
-    CAPABILITY_COUNT_MAX,
-    NAME_BYTES_MAX,
-    NAMESPACE_BYTES_MAX,
-    REGION_COUNT_MAX,
-)
+from hive.trust.capability import CAPABILITY_COUNT_MAX, NAME_BYTES_MAX, REGION_COUNT_MAX
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
@@ -33,7 +28,7 @@ from hive.trust.identity.invite import (
 )
 from hive.trust.records import RECORD_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, Digest, digest
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, Digest, digest
 from hive.wire.schema import Record, record
 
 ORG, WRITER = "org", "writer"

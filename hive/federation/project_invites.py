@@ -9,11 +9,11 @@ from hive.errors import MalformedFrame
 from hive.federation.invites import ORG, PROJECT, OrgInvite, read_token, write_token
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import is_namespace
-from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
+from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.identity.invite import SECRET_BYTES
 from hive.trust.roles import FRESHNESS_SIGNER
 from hive.wire.codec import Array, Octets, Text
-from hive.wire.ids import DIGEST_BYTES
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX
 from hive.wire.schema import Record, record
 
 _Name = Annotated[str, Text(NAME_BYTES_MAX)]

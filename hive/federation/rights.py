@@ -14,7 +14,6 @@ from hive.trust.capability import (
     CAPABILITY_COUNT_MAX,
     FOREVER_MS,
     NAME_BYTES_MAX,
-    NAMESPACE_BYTES_MAX,
     REGION_COUNT_MAX,
     Capability,
     covers_namespace,
@@ -23,6 +22,7 @@ from hive.trust.envelope import Signed
 from hive.trust.records import RECORD_BYTES_MAX, IssuerRecord, OrgRecord
 from hive.trust.roles import SERVER_PREFIX
 from hive.wire.codec import Array, Integer, Text
+from hive.wire.ids import NAMESPACE_BYTES_MAX
 from hive.wire.schema import Record, label_of_untrusted, record
 
 NODE_QUOTA_MAX: Final = 1_000_000

@@ -10,8 +10,7 @@ from contextlib import suppress
 from typing import Any, Final, TypeVar
 
 from hive.errors import ConfigError
-from hive.importers.dates import MISSING as MISSING
-from hive.importers.dates import DateReader
+from hive.importers.dates import MISSING, DateReader
 
 T = TypeVar("T")
 

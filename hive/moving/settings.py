@@ -1,4 +1,4 @@
-"""Decides which settings a move keeps. Every setting is in exactly one of the lists here."""
+"""Decides which settings a move keeps. A test checks that it handles every setting."""
 
 from __future__ import annotations
 
@@ -45,19 +45,6 @@ KEPT: Final = (
     "http_metrics_agent",
     "log_level",
 )
-ADAPTED: Final = (
-    "agent",
-    "namespace",
-    "namespace_aliases",
-    "outbox",
-    "interest",
-    "refuse_credentials",
-    "retention",
-    "residency",
-    "offline_recall_days",
-)
-"""Kept, under the namespaces' new names. `moved_settings` has the rules."""
-FROM_INVITE: Final = ("name", "federation", "bootstrap")
 FROM_FLAGS: Final = ("listen", "advertise", "proxy", "udp_port", "tls_port")
 DROPPED: Final = (
     "also_listen",

@@ -6,12 +6,12 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
+from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.records import DAY_MS
 from hive.trust.verification.chain import Chain
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId, digest
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, Digest, Inception, RecordId, digest
 from hive.wire.schema import Many, Part, Record, part, record
 
 PROPOSE: Final = "policy-propose"

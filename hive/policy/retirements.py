@@ -13,9 +13,8 @@ from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.policy.actions import SOURCE_BYTES_MAX, Action, ActionId, Party, Proposal
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, ZERO_DIGEST, Inception, RecordId
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, ZERO_DIGEST, Inception, RecordId
 from hive.wire.schema import Many, Part, part
 
 _NO_RECORD: Final = RecordId(ZERO_DIGEST)

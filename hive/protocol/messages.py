@@ -11,11 +11,10 @@ from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
-from hive.wire.ids import DIGEST_BYTES
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX
 from hive.wire.schema import Record, record
 
 HOPS_MAX: Final = 255
@@ -125,19 +124,6 @@ class Interest(Record):
     """The namespace prefixes the sender wants pushed; "" wants everything it may hold."""
 
     prefixes: Annotated[tuple[str, ...], Array(Text(NAMESPACE_BYTES_MAX), PREFIX_COUNT_MAX)]
-
-
-Message = (
-    Deltas
-    | WantDeltas
-    | Records
-    | WantRecords
-    | RevocationList
-    | WantRevocations
-    | StatementsWanted
-    | Forks
-    | Interest
-)
 
 
 @record("push", 1, bytes_max=FRAME_BYTES_MAX)

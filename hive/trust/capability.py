@@ -13,7 +13,7 @@ from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.wire.codec import INTEGER_MAX, Array, Integer, Text
-from hive.wire.ids import NAMESPACE_BYTES_MAX as NAMESPACE_BYTES_MAX
+from hive.wire.ids import NAMESPACE_BYTES_MAX
 from hive.wire.schema import Part, part
 
 NAME_BYTES_MAX: Final = 64

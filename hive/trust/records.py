@@ -21,13 +21,12 @@ from hive.trust.capability import (
     ASSERTION_COUNT_MAX,
     CAPABILITY_COUNT_MAX,
     NAME_BYTES_MAX,
-    NAMESPACE_BYTES_MAX,
     REGION_COUNT_MAX,
     Capability,
 )
 from hive.trust.crypto.keys import PublicKey
 from hive.wire.codec import Array, Integer, Octets, Text, encode
-from hive.wire.ids import DIGEST_BYTES, Digest, Inception, digest
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, Digest, Inception, digest
 from hive.wire.schema import Many, Part, Record, part, record
 
 KEY_COUNT_MAX: Final = 16

@@ -19,7 +19,7 @@ from tests.support.architecture.source_tree import ROOT, Source, sources
 from tests.support.protocol.peer_federation import found
 from tests.support.protocol.peer_world import World
 
-PLANTS_FAULTS = ("simulations/sweeps/mutants.py", "simulations/benchmarks/federation/fuzz.py")
+PLANTS_FAULTS = ("simulations/benchmarks/federation/fuzz.py",)
 
 
 @pytest.fixture(scope="module")

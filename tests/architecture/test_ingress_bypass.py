@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import ast
-
 import pytest
 
 from hive.protocol.ingress import early_forgets
@@ -49,8 +47,6 @@ def test_the_environment_is_read_only_by_settings_code(shipped) -> None:
     assert [place for s in shipped for place in environment_reads(s)] == []
 
 
-MUTANTS = "simulations/sweeps/mutants.py"
-"""Composes peers with a step missing, to show that sweeps catch them; in a virtual world only."""
 EARLY_FORGETS = "hive/protocol/ingress/early_forgets.py"
 """Checks a forget ahead of its log. That only hides its targets: nothing is stored or erased."""
 
@@ -61,7 +57,7 @@ def test_every_ingress_is_made_with_all_steps(shipped) -> None:
     """
     # In hive/graph, `steps` are those of a traversal, unless the file names an ingress or a peer.
     graph = [s for s in shipped if s.name.startswith("hive/graph/")]
-    exempt = {MUTANTS, *(s.name for s in graph if "Ingress" not in s.text and "Peer" not in s.text)}
+    exempt = {s.name for s in graph if "Ingress" not in s.text and "Peer" not in s.text}
     scanned = [s for s in shipped if s.name not in exempt]
     weak = [place.partition(":")[0] for s in scanned for place in weak_ingresses(s)]
     assert weak == [EARLY_FORGETS]
@@ -75,16 +71,6 @@ def test_an_early_forget_is_spared_only_the_checks_of_its_log_and_of_storage() -
         "log_is_open",
         "continues_log",
     }
-
-
-def test_nothing_installed_imports_the_mutants(shipped) -> None:
-    importing = [
-        s.name
-        for s in shipped
-        for node in s.nodes
-        if isinstance(node, ast.Import | ast.ImportFrom) and "mutants" in ast.unparse(node)
-    ]
-    assert importing == []
 
 
 def test_the_tuple_of_steps_is_whole_and_written_once(shipped) -> None:

@@ -10,7 +10,7 @@ import pytest
 from hive.custody import device
 from hive.custody.file import FileKeyring
 from hive.custody.passphrase import from_text
-from hive.custody.signer import CustodyUnavailable
+from hive.errors import CustodyUnavailable
 from tests.custody.custody_rings import entropy_of
 
 slow = pytest.mark.slow

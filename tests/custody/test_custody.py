@@ -12,8 +12,8 @@ from hive.custody.agent import AgentSigner, list_keys
 from hive.custody.device import close_all
 from hive.custody.file import create_keyring, custody_of
 from hive.custody.memory import MemoryKeyring
-from hive.custody.signer import CustodyUnavailable, KeyExists, Keyring, MissingKey, Signer
-from hive.errors import ConfigError, StateError
+from hive.custody.signer import KeyExists, Keyring, MissingKey, Signer
+from hive.errors import ConfigError, CustodyUnavailable, StateError
 from hive.node import clocks
 from hive.trust.crypto.keys import ED25519, P256, Ed25519Key, is_sound, verify
 from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE

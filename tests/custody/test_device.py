@@ -8,8 +8,8 @@ import pytest
 from hive.custody import device, pins
 from hive.custody.keyfile import DeviceKey, Keys, KeySeries, pack
 from hive.custody.location import parse
-from hive.custody.signer import CustodyUnavailable, WrongPin
-from hive.errors import ConfigError
+from hive.custody.signer import WrongPin
+from hive.errors import ConfigError, CustodyUnavailable
 from simulations.benchmarks.fixtures.softhsm import PIN, URI
 from tests.custody.custody_rings import make_file_ring
 from tests.custody.helpers import signer_at, slow, works

@@ -13,8 +13,7 @@ import pytest
 import trio
 
 from hive.client.client import connect
-from hive.custody.signer import CustodyUnavailable
-from hive.errors import NotPermitted, Refused, StateError
+from hive.errors import CustodyUnavailable, NotPermitted, Refused, StateError
 from hive.federation.ceremony import read_ceremony, sign_ceremony, write_proposal
 from hive.federation.file import read_federation
 from hive.node import clocks

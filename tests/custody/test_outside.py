@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from hive.custody.outside import OutsideKeys, from_environment
-from hive.custody.signer import CorruptKeyFile, CustodyUnavailable, KeyExists, MissingKey
+from hive.custody.signer import CorruptKeyFile, KeyExists, MissingKey
+from hive.errors import CustodyUnavailable
 from hive.trust.crypto.keys import Ed25519Key, verify
 from hive.wire.ids import digest
 from tests.support.ssh_agents import ssh_agent

@@ -6,7 +6,7 @@ import pytest
 
 from hive.custody import device
 from hive.custody.pkcs11 import find_module
-from hive.custody.signer import CustodyUnavailable
+from hive.errors import CustodyUnavailable
 from simulations.benchmarks.fixtures.softhsm import PIN
 from tests.custody.custody_rings import make_file_ring
 from tests.custody.helpers import signer_at, slow, works

@@ -8,8 +8,8 @@ import pytest
 
 from hive.custody import device
 from hive.custody.location import parse
-from hive.custody.signer import CustodyUnavailable
 from hive.custody.vault import VaultConnection
+from hive.errors import CustodyUnavailable
 from tests.support.cli.shell import Laptop
 from tests.support.custody.key_stores import secret_file
 from tests.support.node.node_world import eventually

@@ -1,6 +1,6 @@
 """Rows of the report about mutants: `python -m tests.measurements.mutant_rows DIR A:B [NAME...]`.
 
-Nothing installed imports the mutants, so this stands among the tests.
+The mutants are not installed, so this stands among the tests.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 
 from simulations.sweeps.experiments.catalogue import ExperimentRun, Row, Task, row_of
 from simulations.sweeps.experiments.studies import Measured
-from simulations.sweeps.mutants import MUTANTS
+from tests.support.simulations.mutants import MUTANTS
 
 
 def study(settings: Mapping[str, Any], seed: int) -> Measured:

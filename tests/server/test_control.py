@@ -17,8 +17,7 @@ import trio.testing
 from hive.api.calls.operation import DECLARED, Operation
 from hive.api.errors import from_plain, to_plain
 from hive.client.remote import Remote
-from hive.custody.signer import CustodyUnavailable
-from hive.errors import HiveError, NotPermitted, Refused, StoreError
+from hive.errors import CustodyUnavailable, HiveError, NotPermitted, Refused, StoreError
 from hive.node.home import Home, initialise
 from hive.node.node import running
 from hive.node.reporting.logs import Log

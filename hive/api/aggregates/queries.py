@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from hive.api.calls.drafts import normalised
+from hive.api.calls.content import normalised
 from hive.errors import ConfigError, MalformedFrame, NotPermitted
 from hive.memory.queries.filters import RecallFilter
 from hive.node import clocks

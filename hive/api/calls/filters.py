@@ -11,7 +11,7 @@ from typing import Any, cast
 
 from hive.api.calls.arguments import Filters, HistoryFilters
 from hive.api.calls.call import Call
-from hive.api.calls.drafts import checked_key, normalised
+from hive.api.calls.content import checked_key, normalised
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.times import time_of
 from hive.api.calls.where_syntax import require_own_syntax, where_warnings

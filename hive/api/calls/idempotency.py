@@ -62,15 +62,6 @@ def statement_of(content: Content, parents: Sequence[bytes]) -> Statement:
     return replace(content, expires_at_ms=0), without_marker(parents)
 
 
-def recent_memories(
-    reader: StoreReader, expiry: Expiries, log: Digest, count: int
-) -> dict[Statement, Held]:
-    """The live memories among the last `count` deltas of a log; of equal ones, the newest."""
-    head = reader.head(log)
-    newest = reader.chain_slice(log, max(1, head.sequence - count + 1), count) if head else ()
-    return _by_statement(expiry, newest)
-
-
 def _by_statement(expiry: Expiries, newest: Iterable[Held]) -> dict[Statement, Held]:
     found = {}
     for held in newest:

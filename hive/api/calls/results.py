@@ -7,10 +7,8 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Final, NotRequired, TypedDict
 
-from hive.graph.shapes import FlawedSource as FlawedSource
-from hive.graph.shapes import LinkView, Remark
+from hive.graph.shapes import FlawedSource, LinkView, Remark, Statement
 from hive.graph.shapes import Stance as Stance
-from hive.graph.shapes import Statement as Statement
 from hive.memory.deltas.attributes import Attributes
 
 UNCONFIRMED_KEYS: Final = "the orderer did not confirm the keys of"

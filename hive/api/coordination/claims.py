@@ -10,7 +10,8 @@ import trio
 
 from hive.api.calls.arguments import Namespace, Prefix
 from hive.api.calls.call import Call, agent_name
-from hive.api.calls.drafts import checked_key, refused
+from hive.api.calls.content import checked_key
+from hive.api.calls.drafts import refused
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Claim, Warned
 from hive.api.calls.schema import ECHO_MAX, Range

@@ -14,7 +14,8 @@ import trio
 
 from hive.api.calls.admission import decide
 from hive.api.calls.call import Call
-from hive.api.calls.drafts import checked_key, refused
+from hive.api.calls.content import checked_key
+from hive.api.calls.drafts import refused
 from hive.api.calls.pacing import paced_map
 from hive.errors import HiveError, NotPermitted, NotYetReplicated, StoreError
 from hive.memory.deltas.authoring import Draft

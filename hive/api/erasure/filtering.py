@@ -10,7 +10,7 @@ from itertools import compress
 from typing import Final
 
 from hive.api.calls.call import Call
-from hive.api.calls.drafts import normalised
+from hive.api.calls.content import normalised
 from hive.api.calls.pacing import paced_map
 from hive.api.cut_off.lookup import matching_cut_off
 from hive.api.erasure.imported import imported_from

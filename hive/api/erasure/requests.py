@@ -40,11 +40,11 @@ from hive.memory.erasure.subject_requests import (
     LOOKUP_BYTES,
     REPLY_KIND,
     REQUEST_KIND,
+    SEGMENT,
     Reply,
     RequestPart,
     reference_to,
 )
-from hive.memory.erasure.subject_requests import SEGMENT as SEGMENT
 from hive.memory.erasure.terms import Term
 from hive.memory.namespaces import COMMONS, is_namespace
 from hive.memory.stored_text import TextSource, stored

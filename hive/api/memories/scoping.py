@@ -21,7 +21,8 @@ from hive.node.hosts.aliases import alias_notice, hidden_namespaces, is_hidden, 
 from hive.node.hosts.bindings import project_of
 from hive.node.memories.admission import IMPLICIT, Naming
 from hive.node.node import Node
-from hive.trust.capability import NAMESPACE_BYTES_MAX, RECALL, covers_namespace
+from hive.trust.capability import RECALL, covers_namespace
+from hive.wire.ids import NAMESPACE_BYTES_MAX
 
 
 def require_unambiguous_binding(node: Node, project: Project, namespace: str) -> None:

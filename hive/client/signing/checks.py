@@ -14,8 +14,7 @@ from dataclasses import asdict, replace
 from typing import Any, Final, TypeAlias, cast
 
 from hive.api.calls.arguments import Item
-from hive.api.calls.content import checked_content
-from hive.api.calls.drafts import normalised
+from hive.api.calls.content import checked_content, normalised
 from hive.api.calls.times import time_of
 from hive.errors import ProtocolViolation
 from hive.graph.marks import CONFIRMS, CONTRADICTS

@@ -11,7 +11,7 @@ from typing import Final, TypedDict
 from hive.graph.model import Direction, Edge, Hop, Link, format_time
 from hive.graph.query.paging import Item, Undecoded
 from hive.graph.query.walks import Graph
-from hive.graph.shapes import LinkView as LinkView
+from hive.graph.shapes import LinkView
 from hive.memory.stored_text import TextSource, derived, stored
 from hive.wire.clock import hlc_wall_ms
 

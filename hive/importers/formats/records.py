@@ -12,8 +12,7 @@ from hive.graph.model import format_time
 from hive.importers.model import Document, FileRecord, Origin
 from hive.importers.values import is_missing, nested, number_of, tags_of, typed
 from hive.memory.deltas.attributes import ATTRIBUTES
-from hive.memory.deltas.bodies import PRIORITY_MAX
-from hive.memory.deltas.metadata import is_json_value
+from hive.memory.deltas.metadata import PRIORITY_MAX, is_json_value
 from hive.node import clocks
 
 _PLAIN: Final = ("tags", "title", "kind", "priority", "metadata")

@@ -11,10 +11,10 @@ from typing import Annotated, Final, Protocol
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import BODY_BYTES_MAX, SALT_BYTES, Header, Kind
-from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
+from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.verification.chain import Chain
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX
 from hive.wire.schema import Many, Part, Record, part, record
 
 ID_COUNT_MAX: Final = 1_024

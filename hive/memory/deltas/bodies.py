@@ -13,8 +13,7 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.attributes import ATTRIBUTES
 from hive.memory.deltas.audit import ReadsBody
 from hive.memory.deltas.delta import BODY_BYTES_MAX, SALT_BYTES, Kind
-from hive.memory.deltas.metadata import METADATA_BYTES_MAX
-from hive.memory.deltas.metadata import PRIORITY_MAX as PRIORITY_MAX
+from hive.memory.deltas.metadata import METADATA_BYTES_MAX, PRIORITY_MAX
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId
 from hive.wire.schema import Part, Record, record, version_of_untrusted

@@ -23,7 +23,6 @@ from hive.trust.capability import (
     INVALIDATE,
     LINK,
     NAME_BYTES_MAX,
-    NAMESPACE_BYTES_MAX,
     REGION_COUNT_MAX,
     REMEMBER,
     SUPERSEDE,
@@ -33,7 +32,7 @@ from hive.trust.records import chain_digest
 from hive.wire import merkle
 from hive.wire.clock import Hlc
 from hive.wire.codec import Array, Fields, Integer, Octets, Text, decode_typed, encode, is_canonical
-from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, Inception, digest
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, DeltaId, Digest, Inception, digest
 from hive.wire.schema import Part, Record, part, record
 
 HEADER_BYTES_MAX: Final = 4_096

@@ -23,13 +23,12 @@ from hive.memory.proofs.bundle import (
     parse_bundle_untrusted,
     verify_bundle,
 )
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.crypto.keys import SIGNATURE_BYTES, verify
 from hive.trust.envelope import parse_untrusted
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.codec import Fields, Flag, Integer, Octets, Text, decode_untrusted, encode
-from hive.wire.ids import DIGEST_BYTES, Digest, FederationId, RecordId
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, Digest, FederationId, RecordId
 from hive.wire.schema import Many, Part, Record, part, record
 
 MAGIC: Final = b"HIVE READ LOG 1\n"

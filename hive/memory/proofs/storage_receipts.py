@@ -19,14 +19,14 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.durability import LMDB, Copy, require_class, shortfall
 from hive.memory.own_authority import is_valid_in
 from hive.memory.proofs.bundle import RECORD_COUNT_MAX, admit_all
-from hive.trust.capability import NAME_BYTES_MAX, NAMESPACE_BYTES_MAX
+from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.crypto.keys import verify
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, parse_untrusted
 from hive.trust.records import NodeRecord, RootRecord
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.codec import Array, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, FederationId, RecordId
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, DeltaId, Digest, FederationId, RecordId
 from hive.wire.schema import Many, Record, record
 
 PAGE_COUNT: Final = 256

@@ -7,9 +7,10 @@ from typing import Final
 
 from hive.errors import NotPermitted
 from hive.lazy_dataclass import dataclass
-from hive.trust.capability import NAMESPACE_BYTES_MAX, RECALL, covers_namespace
+from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.identity.issuing import names_of
 from hive.trust.verification.chain import Chain
+from hive.wire.ids import NAMESPACE_BYTES_MAX
 
 ALWAYS_PERMITTED: Final = ("capabilities", "destination", "wait_durable")
 NEVER_PERMITTED: Final = ("aggregate", "aggregate_budget")

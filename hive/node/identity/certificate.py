@@ -5,8 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from hive.custody.keyfile import write_private
-from hive.custody.signer import CustodyUnavailable
-from hive.errors import StoreError
+from hive.errors import CustodyUnavailable, StoreError
 from hive.node.issuer.service import IssuerService
 from hive.node.reporting.logs import Log
 from hive.node.trust import signing

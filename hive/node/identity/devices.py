@@ -15,8 +15,7 @@ from typing import Final
 import trio
 
 from hive.custody.device import DeviceSigner, ask_for_secrets, device_at
-from hive.custody.signer import CustodyUnavailable
-from hive.errors import HiveError
+from hive.errors import CustodyUnavailable, HiveError
 from hive.node.reporting.logs import Log
 from hive.node.runtime.driver import Driver
 from hive.node.trust import signing

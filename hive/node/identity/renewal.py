@@ -20,7 +20,8 @@ from typing import Any, Final, TypeVar, cast
 
 from hive.custody.file import FileKeyring
 from hive.custody.keyfile import Material
-from hive.custody.signer import CustodyUnavailable, MissingKey, Signer
+from hive.custody.signer import MissingKey, Signer
+from hive.errors import CustodyUnavailable
 from hive.federation.file import current_issuers, issuers_of, newest, orgs_of
 from hive.federation.renewal import ending
 from hive.federation.rights import lacks_gains, with_gains

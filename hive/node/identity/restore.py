@@ -13,8 +13,7 @@ import trio
 
 from hive.custody.file import FileKeyring
 from hive.custody.keyfile import write_private
-from hive.custody.signer import CustodyUnavailable
-from hive.errors import HiveError, NotPermitted, TransportError
+from hive.errors import CustodyUnavailable, HiveError, NotPermitted, TransportError
 from hive.federation.file import holds_root
 from hive.node import clocks
 from hive.node.concurrency.waiting import Failures, delays_s

@@ -14,8 +14,8 @@ from typing import Final, Protocol, TypeAlias, cast
 
 import trio
 
-from hive.custody.signer import CustodyUnavailable, Signer
-from hive.errors import HiveError, NotPermitted, StateError, TransportError
+from hive.custody.signer import Signer
+from hive.errors import CustodyUnavailable, HiveError, NotPermitted, StateError, TransportError
 from hive.federation.file import current_issuers
 from hive.node import clocks
 from hive.node.config import NodeConfig

@@ -14,8 +14,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 
 from hive.custody.file import FileKeyring
-from hive.custody.signer import CustodyUnavailable
-from hive.errors import StateError
+from hive.errors import CustodyUnavailable, StateError
 from hive.node import clocks
 from hive.node.home import AGENT_PREFIX, SESSION_PREFIX, make_pair
 from hive.node.reporting.logs import Log

@@ -19,12 +19,11 @@ from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.issuer.messages import ANSWER_BYTES_MAX, HAND_OVER, RenewalLetter, renewal_subject
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.crypto.boxes import KEY_BYTES, NONCE_BYTES, DatagramKey, open_box, seal
 from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey, verify
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, Digest, digest
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, Digest, digest
 from hive.wire.schema import Many, Part, Record, part, record
 
 _Name = Annotated[str, Text(NAMESPACE_BYTES_MAX)]

@@ -19,8 +19,7 @@ from typing import Any, Final
 
 from hive.custody.device import DeviceSigner
 from hive.custody.file import StoredKey
-from hive.custody.signer import CustodyUnavailable
-from hive.errors import HiveError, MalformedFrame, NotPermitted, StateError
+from hive.errors import CustodyUnavailable, HiveError, MalformedFrame, NotPermitted, StateError
 from hive.federation.file import current_orgs, what_rests_under
 from hive.node import clocks
 from hive.node.home import ORG, ROOT, require_record_name

@@ -16,18 +16,13 @@ from hive.node.issuer.own_machines import marked, personal_namespace
 from hive.node.issuer.standby import STANDBY_META
 from hive.protocol.core import OwnNode
 from hive.protocol.ports import PutMeta, StoreReader, noted
-from hive.trust.capability import (
-    CAPABILITY_COUNT_MAX,
-    ISSUE_AGENT,
-    NAMESPACE_BYTES_MAX,
-    Capability,
-)
+from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, Capability
 from hive.trust.identity.standbys import has_standby_mark, marked_nodes, standby_mark
 from hive.trust.records import IssuerRecord, NodeRecord, RevocationRecord
 from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.verification.state import TrustState
 from hive.wire.codec import Array, Flag, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, Inception
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, Inception
 from hive.wire.schema import Many, Part, Record, part, record
 
 ROLE_META: Final = "standby-role"

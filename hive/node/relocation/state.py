@@ -9,9 +9,8 @@ from typing import Final, NamedTuple
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.version_hints import FIRST_BYTES
 from hive.protocol.ports import PutMeta, StoreReader, noted
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Array, Fields, Integer, Octets, Shape, Text, decode_untrusted, encode
-from hive.wire.ids import DIGEST_BYTES
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX
 
 META: Final = "relocations"
 _ROW_COUNT_MAX: Final = 2**24

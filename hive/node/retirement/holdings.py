@@ -17,10 +17,10 @@ from hive.node.retirement.keys import held_keys
 from hive.node.standbys.channel import Session
 from hive.node.standbys.remote import connect
 from hive.protocol.roster.members import Member
-from hive.trust.capability import NAMESPACE_BYTES_MAX, covers_namespace
+from hive.trust.capability import covers_namespace
 from hive.trust.records import SEAL_BYTES_MAX
 from hive.wire.codec import Array, Flag, Text
-from hive.wire.ids import Inception, peer_id
+from hive.wire.ids import NAMESPACE_BYTES_MAX, Inception, peer_id
 from hive.wire.schema import Record, record
 
 NODE_COUNT_MAX: Final = 64

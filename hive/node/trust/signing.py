@@ -17,7 +17,7 @@ from typing import Final, ParamSpec, TypeVar
 import trio
 
 from hive.custody.device import INTERCEPT, DeviceSigner
-from hive.custody.signer import CustodyUnavailable
+from hive.errors import CustodyUnavailable
 from hive.node import clocks
 from hive.trust.crypto.keys import PublicKey
 

@@ -9,11 +9,10 @@ from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX, TAG_BYTES_MAX, TAG_CO
 from hive.memory.namespaces import is_namespace
 from hive.policy.grants import LABEL_COUNT_MAX, RHO_MAX, RHO_MIN, RHO_UNITS, Loss
 from hive.protocol.fields import Id, Identity, Number
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.crypto.keys import SIGNATURE_BYTES, verify
 from hive.trust.verification.chain import Chain
 from hive.wire.codec import Array, Fields, Integer, Octets, Text
-from hive.wire.ids import PEER_ID_BYTES, Digest
+from hive.wire.ids import NAMESPACE_BYTES_MAX, PEER_ID_BYTES, Digest
 from hive.wire.schema import Many, Part, Record, part, record
 
 TAG: Final = "tag"

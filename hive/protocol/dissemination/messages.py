@@ -10,10 +10,9 @@ from typing import Annotated, Final
 from hive.lazy_dataclass import dataclass
 from hive.protocol import labels
 from hive.protocol.labels import FLOW_LABELS
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
-from hive.wire.ids import PEER_ID_BYTES
+from hive.wire.ids import NAMESPACE_BYTES_MAX, PEER_ID_BYTES
 from hive.wire.schema import Record, record
 
 ID_BYTES: Final = 16

@@ -39,11 +39,10 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Token, earliest
 from hive.protocol.messages import IDS_PER_CHECK, WantRecords
 from hive.protocol.refusals import Refusal
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
-from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, RecordId
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, DeltaId, Digest, PeerId, RecordId
 from hive.wire.schema import Many, Part, Record, part, record
 
 RANGE_COUNT_MAX: Final = 256

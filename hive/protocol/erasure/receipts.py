@@ -33,12 +33,11 @@ from hive.protocol.limits.requests import Pins, RequestTracker
 from hive.protocol.machine import Check, Sign, Token, earliest
 from hive.protocol.ports import StoreReader, is_dropped
 from hive.protocol.state.stalls import Work
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, peer_id
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, DeltaId, Digest, PeerId, peer_id
 from hive.wire.schema import Record, record
 
 DELAYS: Final = Delays(2 * SECOND_US, 16 * SECOND_US)

@@ -30,10 +30,9 @@ from hive.protocol.ports import Truncate
 from hive.protocol.refusals import Refusal
 from hive.protocol.roster.members import ListedNodes, Member
 from hive.protocol.roster.nodes import NodeRoster
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, peer_id
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, DeltaId, Digest, PeerId, peer_id
 from hive.wire.schema import Record, record
 
 PAGE_COUNT: Final = 128

@@ -19,11 +19,17 @@ from hive.memory.life_cycle import Version, version_of
 from hive.protocol.commands import Command
 from hive.protocol.policy.held_outcomes import NOTE_BYTES_MAX, Drops
 from hive.protocol.ports import DropMeta, PutMeta, Row, StoreReader, Write, noted
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.wire.clock import Hlc, hlc_wall_ms
 from hive.wire.codec import Array, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, DeltaId, FederationId, Inception, RecordId
+from hive.wire.ids import (
+    DIGEST_BYTES,
+    NAMESPACE_BYTES_MAX,
+    DeltaId,
+    FederationId,
+    Inception,
+    RecordId,
+)
 from hive.wire.schema import Record, record
 
 _PREFIX: Final = "queued-write/"

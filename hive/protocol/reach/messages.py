@@ -8,10 +8,9 @@ from typing import Annotated, Final
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.memory.namespaces import prefixes_of
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text, encode
 from hive.wire.framing import FRAME_BYTES_MAX
-from hive.wire.ids import Digest, PeerId, digest
+from hive.wire.ids import NAMESPACE_BYTES_MAX, Digest, PeerId, digest
 from hive.wire.schema import Part, Record, part, record
 
 PREFIX_COUNT_MAX: Final = 1_024

@@ -15,10 +15,9 @@ from hive.protocol import labels
 from hive.protocol.messages import WantDeltas
 from hive.protocol.settings.reconciliation import BUCKET_COUNT_MAX, HEAD_COUNT_MAX, SYMBOL_COUNT_MAX
 from hive.protocol.state.digests import SHORT_BYTES, SLOT_COUNT
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
-from hive.wire.ids import DIGEST_BYTES
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX
 from hive.wire.schema import Many, Part, Record, part, record
 
 SESSION_BYTES: Final = 8
@@ -345,8 +344,6 @@ _BY_LABEL: Final[dict[str, type[Message]]] = {
         WantDeltas,
     )
 }
-LABELS: Final = tuple(_BY_LABEL)
-"""The labels of the frames that the reconciler handles, including `want-deltas`."""
 
 
 def parse_untrusted(untrusted: bytes) -> Message:

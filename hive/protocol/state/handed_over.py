@@ -11,11 +11,10 @@ from typing import Final
 
 from hive.memory.deltas.log import Head
 from hive.protocol.ports import PutMeta, StoreReader, noted
-from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.records import chain_digest
 from hive.wire.clock import Hlc
 from hive.wire.codec import Array, Fields, Integer, Octets, Text, decode_untrusted, encode
-from hive.wire.ids import DIGEST_BYTES, ZERO_DIGEST, DeltaId
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, ZERO_DIGEST, DeltaId
 
 _META: Final = "handed-over"
 _ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)

@@ -89,11 +89,6 @@ class TlsStreams:
         )
         self.ends: Counter[StreamEnd] = Counter()
 
-    @property
-    def accepted_count(self) -> int:
-        """Streams accepted and still open, handshakes included."""
-        return self._turnstile.count + len(self._turnstile.greeting)
-
     def trust_changed(self) -> None:
         """Reloads the trust anchors for new streams from the `NodeBook`."""
         self._contexts.trust(self._book.issuer_anchors())

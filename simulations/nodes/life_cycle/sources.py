@@ -26,10 +26,11 @@ from hive.errors import HiveError
 from hive.importers.earlier import Marks, marks_file
 from hive.importers.files import read_all
 from hive.importers.links import LinkFile
-from hive.importers.model import Document, Report, named_location
+from hive.importers.model import Document, Report
 from hive.importers.rows.planning import Reason
 from hive.importers.scope import Scope
 from hive.importers.writing import Importer
+from hive.store.import_history import named_location
 
 from ..copies import Copies
 from ..deployments.faults import striking

@@ -9,6 +9,20 @@ from hive.moving.plan import Offer, Plan
 from hive.node.config import NodeConfig
 from hive.trust.capability import ACTIONS, ALL_ACTIONS
 
+ADAPTED = (
+    "agent",
+    "namespace",
+    "namespace_aliases",
+    "outbox",
+    "interest",
+    "refuse_credentials",
+    "retention",
+    "residency",
+    "offline_recall_days",
+)
+"""Kept, under the namespaces' new names. `moved_settings` has the rules."""
+FROM_INVITE = ("name", "federation", "bootstrap")
+
 ALL = [name for name in ACTIONS if name != "issue_agent"]
 CHANGED = {
     "name": "old",
@@ -60,8 +74,7 @@ def plan_of(*agents, is_new_org=True, **survey):
 
 @pytest.mark.parametrize("is_new_org", [True, False])
 def test_each_setting_is_kept_or_listed_as_dropped(is_new_org):
-    lists = ("KEPT", "ADAPTED", "FROM_INVITE", "FROM_FLAGS", "DROPPED")
-    listed = [name for each in lists for name in getattr(settings, each)]
+    listed = [*settings.KEPT, *ADAPTED, *FROM_INVITE, *settings.FROM_FLAGS, *settings.DROPPED]
     assert sorted(listed) == sorted(each.name for each in fields(NodeConfig))
 
     before = NodeConfig(**{each.name: changed(each) for each in fields(NodeConfig)})
@@ -76,7 +89,7 @@ def test_each_setting_is_kept_or_listed_as_dropped(is_new_org):
         "retention": ("acme/home/chat=30",),
         "residency": ("acme/home/patients=eu",),
     }
-    for name in set(listed) - set(settings.FROM_INVITE):
+    for name in set(listed) - set(FROM_INVITE):
         assert getattr(before, name) != getattr(default, name)
         kept = renamed.get(name, getattr(before, name))
         assert getattr(after, name) == (getattr(default, name) if name in dropped else kept), name

@@ -10,9 +10,9 @@ from hive.errors import StateError
 from hive.importers.earlier import Marks
 from hive.importers.files import read
 from hive.importers.links import LinkFile
-from hive.importers.model import named_location
 from hive.importers.scope import Scope
 from hive.importers.writing import Importer
+from hive.store.import_history import named_location
 from tests.support.node.shared_agents_world import FIRST, STANDBY, with_standby
 
 pytestmark = pytest.mark.integration

@@ -9,9 +9,9 @@ import trio
 from hive.errors import MalformedFrame
 from hive.importers.earlier import Marks
 from hive.importers.files import read
-from hive.importers.model import named_location
 from hive.importers.writing import Importer
 from hive.node.standbys.kind import Row
+from hive.store.import_history import named_location
 from hive.store.import_log import RECHECK, Block, ImportLog, ImportLogEntry
 from tests.support.node.shared_agents_world import FIRST, PARTNER, STANDBY, with_standby
 

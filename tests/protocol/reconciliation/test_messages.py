@@ -5,12 +5,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hive.errors import MalformedFrame
-from hive.protocol.reconciliation.messages import LABELS, parse_untrusted
+from hive.protocol.reconciliation.messages import _BY_LABEL, parse_untrusted
 from tests.protocol.reconciliation.bounds_helpers import ONE_OF_EACH
 
 
 def test_every_message_round_trips() -> None:
-    assert {type(message).LABEL for message in ONE_OF_EACH} == set(LABELS)
+    assert {type(message).LABEL for message in ONE_OF_EACH} == set(_BY_LABEL)
     for message in ONE_OF_EACH:
         assert parse_untrusted(message.to_body()) == message
 

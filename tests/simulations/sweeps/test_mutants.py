@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simulations.peers.invariants.guarantees import NOT_BUILT, PROMISES
-from simulations.sweeps.mutants import MUTANTS, Mutant, seeds_to_catch
+from tests.support.simulations.mutants import MUTANTS, Mutant, seeds_to_catch
 
 
 @pytest.mark.slow

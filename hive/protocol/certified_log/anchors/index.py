@@ -25,16 +25,11 @@ from hive.protocol.certified_log.ledger import Ledger
 from hive.protocol.certified_log.storage import PREFIX, R, Storage
 from hive.protocol.fields import Id, Number
 from hive.protocol.limits.bounded import BoundedMap
-from hive.trust.capability import (
-    NAME_BYTES_MAX,
-    NAMESPACE_BYTES_MAX,
-    REGION_COUNT_MAX,
-    covers_namespace,
-)
+from hive.trust.capability import NAME_BYTES_MAX, REGION_COUNT_MAX, covers_namespace
 from hive.trust.records import OrgRecord
 from hive.trust.verification.state import TrustState
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
-from hive.wire.ids import ZERO_DIGEST, RecordId, digest
+from hive.wire.ids import NAMESPACE_BYTES_MAX, ZERO_DIGEST, RecordId, digest
 from hive.wire.schema import Many, Part, Record, part, record
 
 ANCHOR: Final = "anchor"

@@ -8,10 +8,10 @@ from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.entries import Command
 from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
 from hive.protocol.fields import Id, Identity, Number
-from hive.trust.capability import CAPABILITY_COUNT_MAX, NAMESPACE_BYTES_MAX
+from hive.trust.capability import CAPABILITY_COUNT_MAX
 from hive.trust.seals.head_tree import HeadRoot
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX
 from hive.wire.schema import Many, Part, Record, part, record
 
 REPORT: Final = "anchor-root"

@@ -18,10 +18,10 @@ from simulations.peers.governance.past import write
 from simulations.peers.invariants.guarantees import REVOKED_WITHIN_US
 from simulations.peers.world.simulation import World
 from simulations.peers.world.wrapped import Wrapped
-from simulations.sweeps.mutants import TellsNoRevocations
 from simulations.sweeps.scenario import parse
 from simulations.sweeps.trial import Trial, case_of
 from tests.simulations.peers.invariants.helpers import SMALL
+from tests.support.simulations.mutants import TellsNoRevocations
 
 HEALED_US = 20 * SECOND_US
 

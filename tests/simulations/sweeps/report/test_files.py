@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from simulations.engine.runs.rows import Result, Results, figure, read
-from simulations.sweeps.mutants import MUTANTS
 from simulations.sweeps.report import components, kernels, scaling, sweeps, worlds
 from simulations.sweeps.report.document import report, report_of
 from simulations.sweeps.report.plots import DASHED, Chart, Series, plots_of
+from tests.support.simulations.mutants import MUTANTS
 from tests.support.simulations.tiny_world import simulate
 
 RESULTS = Path(__file__).resolve().parents[4] / "simulations" / "results"

@@ -1,4 +1,4 @@
-"""Defects to plant in the governance log and in policy activation. `sweeps.mutants` lists them."""
+"""Defects to plant in the governance log and in policy activation. `mutants.py` lists them."""
 
 from __future__ import annotations
 
@@ -19,10 +19,9 @@ from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
-
-from ..world.nodes import Machine, Node
-from ..world.simulation import World
-from ..world.wrapped import Wrapped
+from simulations.peers.world.nodes import Machine, Node
+from simulations.peers.world.simulation import World
+from simulations.peers.world.wrapped import Wrapped
 
 
 def returning(value: object, *methods: str) -> Callable[[Peer, Node, World], Machine]:

@@ -26,14 +26,13 @@ from hive.protocol.state.holders import Holders
 from hive.wire.clock import Now
 from hive.wire.ids import Inception, PeerId
 from hive.wire.schema import label_of_untrusted
-
-from ..peers.governance import defects
-from ..peers.governance.defects import returning
-from ..peers.world.nodes import Machine, Node
-from ..peers.world.simulation import PeerFactory, World
-from ..peers.world.wrapped import Wrapped
-from .scenario import Scenario, load, with_settings
-from .trial import Alter, Case, Outcome, Trial, case_of
+from simulations.peers.world.nodes import Machine, Node
+from simulations.peers.world.simulation import PeerFactory, World
+from simulations.peers.world.wrapped import Wrapped
+from simulations.sweeps.scenario import Scenario, load, with_settings
+from simulations.sweeps.trial import Alter, Case, Outcome, Trial, case_of
+from tests.support.simulations import governance_defects as defects
+from tests.support.simulations.governance_defects import returning
 
 Around = Callable[[Peer, Node, World], Machine]
 
