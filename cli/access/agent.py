@@ -46,7 +46,8 @@ def agent() -> None:
 @command("issue", example="hive agent issue scribe --allow acme/research=remember,recall")
 @click.argument("name", type=NAMESPACE)
 @allow_option(
-    help="Grant a capability (repeatable).  [default: all the issuer's, without assertions]"
+    help="Grant a capability (up to 16 times).  "
+    "[default: the issuer's, without forget_any, issue_agent and assertions]"
 )
 @click.option("--region", "regions", multiple=True, help="Allow use only from this region.")
 @assertion_option(help="An assertion that the issuer makes about the agent.")

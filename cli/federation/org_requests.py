@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from ..common.command import command
-from ..common.files import write_once
+from ..common.files import PUBLIC, write_once
 from ..common.flags import refuse_flags, warn_ignored
 from ..common.inputs import NAMESPACE, NEW_FILE, OLD_FILE, NodeRoute, read_file_bounded
 from ..common.output import table, unbroken
@@ -82,7 +82,7 @@ def requests(
             raise click.UsageError(
                 "a new root has no proposal in round 1; use `hive org approve NAME --dir DIR`"
             )
-        write_once(output, found["proposal"].encode())
+        write_once(output, found["proposal"].encode(), PUBLIC)
         session.emit({**found["request"], "file": str(output)}, describe_request(found["request"]))
         return
     found = session.call("org_requests", at=at or "", closed=closed)

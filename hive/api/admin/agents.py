@@ -43,6 +43,7 @@ from hive.store.errors import DiskFull
 from hive.trust.capability import (
     ACTIONS,
     CAPABILITY_COUNT_MAX,
+    DEFAULT_ACTIONS,
     FOREVER_MS,
     Capability,
     covers_namespace,
@@ -106,7 +107,7 @@ def _wanted(node: Node, plain: Sequence[Mapping[str, Any]]) -> tuple[Capability,
     """The requested capabilities; by default, the issuer's within `DEFAULT_ACTIONS`."""
     if plain:
         return _with_real_names(node, capabilities_of(plain))
-    rights = (replace(right, actions=right.actions) for right in _issuable(node))
+    rights = (replace(right, actions=right.actions & DEFAULT_ACTIONS) for right in _issuable(node))
     return tuple(right for right in rights if right.actions)
 
 

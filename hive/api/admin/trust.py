@@ -53,7 +53,7 @@ BATCH_COUNT_MAX: Final = 1_000
 
 
 class AgentItem(TypedDict):
-    """One agent of a batch. Without capabilities it gets all the issuer's, without assertions."""
+    """One agent of a batch. Without capabilities it gets the default of `hive agent issue`."""
 
     name: str
     capabilities: NotRequired[Grants]

@@ -75,7 +75,7 @@ from hive.protocol.refusals import (
     Refusal,
 )
 from hive.protocol.state.namespace_scan import namespaces_under
-from hive.trust.capability import RECALL, covers_namespace
+from hive.trust.capability import RECALL, any_covers_namespace, covers_namespace, default_prefix
 from hive.trust.records import AgentRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, Inception, RecordId
@@ -654,16 +654,20 @@ class Call:
 
     @property
     def default_namespace(self) -> str:
-        """The node's setting; for a calling agent that cannot write there, its first prefix."""
+        """A task's prefix, or the node's setting, or `default_prefix` if the agent cannot use that.
+
+        An agent has the same default whether it calls or the operator names it.
+        """
         name = (self.caller.forwarder_settings or self.node.settings).namespace
-        if self.caller.is_operator:
-            return name
         if self.caller.task:
             return self.caller.task.prefix
-        prefixes = [each.prefix for each in self.chain.capabilities if each.actions & ~RECALL]
-        if any(covers_namespace(prefix, name) for prefix in prefixes):
+        if self.caller.is_operator and not self._named:
             return name
-        return next(iter(prefixes or [each.prefix for each in self.chain.capabilities]), "")
+        rights = self.chain.capabilities
+        writable = [right.prefix for right in rights if right.actions & ~RECALL]
+        if any_covers_namespace(writable, name) or (self.caller.is_operator and not writable):
+            return name
+        return default_prefix(rights, self.node.access.is_private)
 
     def namespace(self, given: str | None) -> str:
         """The validated namespace of a write."""

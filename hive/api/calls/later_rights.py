@@ -17,9 +17,8 @@ from hive.node.standbys.agents.keys import SharedKeyFiles
 from hive.node.standbys.agents.rights import SharedRights
 from hive.node.trust import signing
 from hive.trust.capability import (
-    ALL_ACTIONS,
     CAPABILITY_COUNT_MAX,
-    ISSUE_AGENT,
+    DEFAULT_ACTIONS,
     RECALL,
     covers_namespace,
 )
@@ -28,7 +27,6 @@ from hive.trust.identity.issuing import renew_agent
 from hive.trust.links import issuable_of
 from hive.trust.records import AgentRecord
 
-_AGENT_ACTIONS: Final = ALL_ACTIONS & ~ISSUE_AGENT
 _PAGE_COUNT: Final = 256
 
 
@@ -40,13 +38,13 @@ def can_grant(node: Node, namespace: str) -> bool:
 
 
 async def extend_agents(call: Call, personal: str, namespace: str, only: str = "") -> list[str]:
-    """Extends those that have every right in the personal namespace, and returns their names."""
+    """Extends those with the default rights in the personal namespace. Returns their names."""
     node = call.node
     parent = node.identity.issuer_service.require_agent_parent()
     extended = []
     for name, signed in await _local_agents(node, only):
         held = signed.record.capabilities
-        full = [right for right in held if right.actions & _AGENT_ACTIONS == _AGENT_ACTIONS]
+        full = [right for right in held if right.actions & DEFAULT_ACTIONS == DEFAULT_ACTIONS]
         model = next((right for right in full if covers_namespace(right.prefix, personal)), None)
         if any(right.prefix == namespace for right in held):
             _send_to_standbys(node, signed.record)  # a crash may have kept an earlier call from it

@@ -100,10 +100,14 @@ def test_a_restore_of_cut_off_entries_that_one_namespace_refuses_restores_none()
         await laptop("remember", agent="other", text=TOKEN, namespace="acme/screened")
         await world.revoke_agent(LAPTOP, "other")
         await world.settle()
-        await set_policy(world, "refuse_credentials = true", "acme/screened")
-        with pytest.raises(NotPermitted, match="credentials"):
+        await set_policy(world, 'custody = ["vault"]', "acme/screened")
+        with pytest.raises(Refused, match="custody"):
             await laptop("cut_off_restore", all=True)
         assert await texts(laptop) == ["before"]
+        # Nobody could take a credential out of a cut-off entry, so only that entry stays out.
+        await set_policy(world, "refuse_credentials = true", "acme/screened")
+        assert "a GitHub token" in str(await laptop("cut_off_restore", all=True))
+        assert sorted(await texts(laptop)) == ["before", "harmless"]
 
 
 def test_a_refused_forget_keeps_the_queued_versions():

@@ -43,7 +43,7 @@ class Person(Laptop):
         initialise(self.home, listen="127.0.0.1:0")
         config.amend(self.home / "config.toml", outbox=True)
         self.ask("up", "--detach")
-        self.call("agent_issue", name="codex")
+        self.call("agent_issue", name="codex", capabilities=self.call("capabilities")["grants"])
 
     def call(self, operation, **arguments):
         with connect(self.home) as client:

@@ -10,7 +10,8 @@ LAPTOP, OFFICE = "acme-2", "acme-1"
 
 async def with_outbox(world):
     path = world.node(LAPTOP).home.config_file
-    await world.call(LAPTOP, "agent_issue", name="other")
+    grants = (await world.call(LAPTOP, "capabilities"))["grants"]
+    await world.call(LAPTOP, "agent_issue", name="other", capabilities=grants)
     await world.stop(LAPTOP)
     config.amend(path, outbox=True)
 
