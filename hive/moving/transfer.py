@@ -46,6 +46,7 @@ from hive.node.identity.records import compact
 from hive.node.inventory.items import Move
 from hive.node.inventory.stored import meta_that_is
 from hive.node.node import Node, running
+from hive.node.postponed import Feature
 from hive.node.presentation import views
 from hive.node.reporting.logs import Log
 from hive.trust.capability import covers_namespace
@@ -70,6 +71,7 @@ async def transfer(
     async with running(
         switch.old, switch.old.settings(), passphrase, is_online=False, log=log
     ) as old:
+        await old.postponed.finish(Feature.TOKENS)
         await require_movable(operator_call(old))
         entries, left = await read_own_entries(operator_call(old)), list[Delta]()
         must_be_vacant = plan.must_be_vacant

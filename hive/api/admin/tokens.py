@@ -12,6 +12,7 @@ from hive.api.calls.schema import Range
 from hive.api.standby_delivery import find_with_standbys, not_stored
 from hive.errors import StoreError
 from hive.node.credentials.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
+from hive.node.postponed import Feature
 from hive.node.standbys.agents.tokens import SharedTokens
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import ROTATED
@@ -69,6 +70,7 @@ async def create_tokens(
     call: Call, agents: Mapping[Inception, str], expires_in_s: int | None, label: str
 ) -> list[NewToken]:
     """One token for each agent, stored in one transaction. `agents` gives their names."""
+    await call.node.postponed.finish(Feature.TOKENS)
     secrets = [new_token() for _ in agents]
     stored = [
         StoredToken(
@@ -100,6 +102,7 @@ async def token_list(
 ) -> TokenList:
     """List the node's tokens, without their secrets."""
     await call.node.standbys.settled()
+    await call.node.postponed.finish(Feature.TOKENS)
     inception = find_agent(call.node, agent).hex() if agent else ""
     without = [] if agent else _revoked_agents(call)
     found = call.shared.tokens.listed(
@@ -111,6 +114,7 @@ async def token_list(
 @operation(destructive=True, cost=Cost.ANSWER)
 async def token_revoke(call: Call, id: Annotated[str, "Its id, or the token."]) -> RevokedToken:
     """Revoke a token. Open connections and waiting calls that use it fail too."""
+    await call.node.postponed.finish(Feature.TOKENS)
     tokens = call.shared.tokens
 
     async def find() -> StoredToken:

@@ -44,6 +44,7 @@ from hive.node.memories.lives import Lives
 from hive.node.outbox.queue import Outbox
 from hive.node.outbox.sender import OutboxSender
 from hive.node.pool.service import Pool
+from hive.node.postponed import PostponedSteps
 from hive.node.relocation.relocator import Relocator
 from hive.node.reporting.logs import Log
 from hive.node.reporting.metrics import Metrics
@@ -147,6 +148,7 @@ class NodeParts:
         self.storage = StorageServices()
         self.networking = NetworkServices()
         self.metrics = Metrics()
+        self.postponed = PostponedSteps()
         self.connections = ConnectionSlots(file_limit(), settings.connections_max)
         self.editing = trio.Lock()
         """Serialises updates, forgets and approved writes, so that none misses a new version."""

@@ -4,8 +4,8 @@ A token has 256 random bits, so a plain SHA-256 protects it at rest. The table i
 store and is not backed up: restoring a backup must not revive a revoked token.
 
 A deleted token's hash stays in `revoked`, so that no standby can bring it back. A trigger puts it
-there, so this also holds for a revocation by an earlier release after a rollback. `revoked` also
-has the hashes of ended invites and workload rules, and those that other nodes have revoked.
+there. `revoked` also has the hashes of ended invites and workload rules, and those that other nodes
+have revoked.
 
 A revocation takes effect in memory before it is written, because a node with a full or hung disk
 still serves reads. It is reported to the standbys from there, and its write is retried.
@@ -16,22 +16,18 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import cached_property
 from pathlib import Path
-from typing import Final, TypedDict, cast, get_type_hints
+from typing import Final, TypedDict, cast
 
 import trio
 
-from hive.custody.keyfile import remove_durably
 from hive.errors import NotFound, ResourceError, StateError, StoreError, Unauthenticated
 from hive.node import clocks
 from hive.node.concurrency.signal import Signal
-from hive.node.concurrency.sqlite_file import SqliteFile, sqlite_fault
+from hive.node.concurrency.sqlite_file import SqliteFile
 from hive.protocol.limits.bounded import BoundedMap
 
 TABLE_FILE: Final = "tokens.sqlite"
-TOKENS_FILE: Final = "tokens.json"
-"""Where earlier releases kept the table."""
 TOKEN_PREFIX: Final = "hive_"
 TOKEN_COUNT_MAX: Final = 1_048_576
 CACHED_COUNT_MAX: Final = 16_384
@@ -95,9 +91,8 @@ class TokenTable:
     """The tokens of one home. Only the process that holds the store's lock uses it."""
 
     def __init__(self, home: Path) -> None:
-        self._released = home / TOKENS_FILE
         hint = f"delete {TABLE_FILE}* and create the tokens again"
-        self._unmigrated = SqliteFile(home / TABLE_FILE, _SCHEMA, hint)
+        self._file = SqliteFile(home / TABLE_FILE, _SCHEMA, hint)
         self._recent: BoundedMap[str, StoredToken] = BoundedMap(CACHED_COUNT_MAX)
         self._count: int | None = None
         self._unsaved: dict[str, None] = {}
@@ -115,31 +110,11 @@ class TokenTable:
         self._writing = trio.Lock()
 
     def close(self) -> None:
-        self._unmigrated.close()
+        self._file.close()
 
     async def check_progress(self) -> None:
         """See `SqliteFile.check_progress`."""
-        await self._unmigrated.check_progress()
-
-    @cached_property
-    def _file(self) -> SqliteFile:
-        """The table, after moving the tokens of an earlier release into it."""
-        file = self._unmigrated
-        try:
-            rows = json.loads(self._released.read_bytes())
-            _require_tokens(rows)
-            file.write_now((_INSERT, map(_values, rows)))
-            if not file.is_read_only:
-                remove_durably(self._released)  # or a crash could revive a token revoked later
-        except FileNotFoundError:
-            pass
-        except OSError as error:
-            raise sqlite_fault(error, self._released, "") from None
-        except (ValueError, OverflowError, RecursionError):
-            raise StoreError(
-                f"the node's {TOKENS_FILE} is damaged", hint="delete it and create the tokens again"
-            ) from None
-        return file
+        await self._file.check_progress()
 
     def _select(self, clause: str, *parameters: object) -> list[StoredToken]:
         rows = self._file.query(f"SELECT * FROM tokens {clause}", *parameters)
@@ -261,6 +236,11 @@ class TokenTable:
             await self._file.write((_INSERT, [_values(each) for each in tokens]))
             self._count = count + len(tokens)
 
+    def add_now(self, tokens: Sequence[StoredToken]) -> None:
+        """Like `add`, without its limit. In a read-only home, it keeps them in memory."""
+        self._file.write_now((_INSERT, map(_values, tokens)))
+        self._count = None
+
     def _counted(self) -> int:
         if self._count is None:
             self._count = sum(count for (count,) in self._file.query("SELECT count(*) FROM tokens"))
@@ -337,15 +317,6 @@ class TokenTable:
         """Waits for `keep_saving`. False if its write has failed, or hangs past the deadline."""
         await self._unsaved_changed.until(lambda: self.save_failure or not self._unsaved, deadline)
         return not self._unsaved
-
-
-def _require_tokens(untrusted: object) -> None:
-    types = get_type_hints(StoredToken)
-    if not isinstance(untrusted, list) or not all(
-        isinstance(row, dict) and {name: type(value) for name, value in row.items()} == types
-        for row in untrusted
-    ):
-        raise ValueError("a list of tokens was expected")
 
 
 def _values(token: StoredToken) -> list[object]:

@@ -1,0 +1,47 @@
+"""Converts what earlier releases stored in a home, so that other code reads one format.
+
+This module is the only entry point; an import contract protects the steps. Every step:
+
+- finds its work in the data. A home has no version number, so a restored backup and a rollback to
+  the last release need no further care;
+- makes the new form durable before it removes the old one, and can be repeated after a kill;
+- changes no file of a read-only home. What a reader needs is converted in memory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from hive.errors import HiveError
+from hive.node.migrations import step3_tokens
+from hive.node.postponed import Feature
+
+if TYPE_CHECKING:
+    from hive.node.assembly.parts import NodeParts
+
+
+class _Step(NamedTuple):
+    run: Callable[[NodeParts], Awaitable[None]]
+    feature: Feature | None = None
+    """What cannot be used before the step has run. If it is None, a failure ends the start."""
+    waits_for_use: bool = False
+
+
+_STEPS: Final = (_Step(step3_tokens.run, Feature.TOKENS),)
+"""In their order."""
+
+
+async def migrate(node: NodeParts) -> None:
+    """Runs the steps on an opened home, before it serves any call or peer."""
+    for step in _STEPS:
+        if step.feature is None:
+            await step.run(node)
+            continue
+        node.postponed.add(step.feature, partial(step.run, node))
+        try:
+            if not step.waits_for_use:
+                await node.postponed.finish(step.feature)
+        except HiveError as error:
+            node.log.write("error", "migration_failed", reason=str(error), hint=error.hint)
