@@ -38,8 +38,9 @@ from hive.memory.stored_text import without_text
 from hive.node import clocks
 from hive.node.concurrency.turns import Overloaded
 from hive.node.node import Node
-from hive.node.pool.request_keys import KEY_LIFETIME_US, KEY_PREFIX, SAVED, import_released_keys
+from hive.node.pool.request_keys import KEY_LIFETIME_US, KEY_PREFIX, SAVED
 from hive.node.pool.table import PoolTable, Term
+from hive.node.postponed import Feature
 from hive.node.presentation.views import View
 from hive.protocol.commands import ReleaseBatch
 from hive.protocol.machine import Token
@@ -117,7 +118,6 @@ class LoneKeyTable:
         self._home = home
         self._confirmed_ms = confirmed_ms
         self._opened: PoolTable | None = None
-        self._has_imported = False
         self._trimmed_at_s = -math.inf
 
     @property
@@ -130,9 +130,6 @@ class LoneKeyTable:
             self._opened.close()
 
     async def get(self, attempt: Attempt) -> bytes:
-        if not self._has_imported:
-            await import_released_keys(self._home, self._table)
-            self._has_imported = True
         if trio.current_time() - self._trimmed_at_s >= TRIM_S:
             self._trimmed_at_s = trio.current_time()
             await self._table.drop_old(self._confirmed_ms())
@@ -175,6 +172,7 @@ class IdempotentCalls:
 
         async def respond_in_turn() -> View | Saved:
             async with self._locks.setdefault(attempt.id, trio.Lock()):
+                await self._node.postponed.finish(Feature.IDEMPOTENCY_KEYS)
                 saved = attempt.parse(await table.get(attempt))
                 if saved and not saved.is_journal:
                     return await self._replay(saved, operation, arguments, caller)

@@ -15,8 +15,8 @@ from hive.errors import Conflict, HiveError, QuorumNotMet, Refused, StateError
 from hive.node import clocks
 from hive.node.concurrency.sqlite_file import SqliteFile
 from hive.node.concurrency.turns import UNLIMITED
+from hive.node.migrations import step4_idempotency_keys as old_keys
 from hive.node.pool.primary import Primary
-from hive.node.pool.request_keys import RELEASED_FILE, RELEASED_SCHEMA
 from hive.server.http import idempotency
 from hive.server.http.problems import Rejected
 from simulations.nodes.pools.templates import POOL, await_ready, primary_of
@@ -300,9 +300,9 @@ def test_a_queued_write_is_recognised_before_and_after_it_is_sent(in_world):
 def test_a_followers_keys_from_an_earlier_release_work_at_every_node(in_pool):
     @in_pool
     async def _(world, primary, follower, other):
-        path = world.node(follower).home.path / RELEASED_FILE
+        path = world.node(follower).home.path / old_keys.FILE
         agent = world.node(follower).agents.find("me")
-        with closing(SqliteFile(path, RELEASED_SCHEMA, "")) as file:
+        with closing(SqliteFile(path, old_keys.SCHEMA, "")) as file:
             for key, status, body in [("saved", 503, b'{"a":1}'), ("interrupted", 0, "")]:
                 attempt = Attempt.of(agent, key, ["remember", {"text": "x"}])
                 row = attempt.id, agent, clocks.read().wall_us, attempt.digest, status, body
@@ -314,7 +314,7 @@ def test_a_followers_keys_from_an_earlier_release_work_at_every_node(in_pool):
         assert await post(world, follower, "saved", "remember", text="x") == {"a": 1}
         with pytest.raises(StateError, match="interrupted"):
             await post(world, follower, "interrupted", "remember", text="x")
-        assert path.exists()
+        assert not path.exists()
 
 
 def test_a_saved_forget_keeps_no_text_of_the_copies_that_it_lists(in_world):

@@ -15,7 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from hive.errors import HiveError
-from hive.node.migrations import step3_tokens
+from hive.node.migrations import step3_tokens, step4_idempotency_keys
 from hive.node.postponed import Feature
 
 if TYPE_CHECKING:
@@ -29,7 +29,10 @@ class _Step(NamedTuple):
     waits_for_use: bool = False
 
 
-_STEPS: Final = (_Step(step3_tokens.run, Feature.TOKENS),)
+_STEPS: Final = (
+    _Step(step3_tokens.run, Feature.TOKENS),
+    _Step(step4_idempotency_keys.run, Feature.IDEMPOTENCY_KEYS),
+)
 """In their order."""
 
 

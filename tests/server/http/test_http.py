@@ -16,7 +16,6 @@ from hive.api.calls.visibility import await_writes
 from hive.api.registry import operations
 from hive.api.service import Api
 from hive.errors import NotYetReplicated
-from hive.node.pool.request_keys import RELEASED_FILE
 from hive.node.storage.pool_state import TABLE_FILE
 from tests.support.node.server_world import bearer, serving
 
@@ -168,12 +167,14 @@ def test_idempotency_keys_survive_a_restart_and_store_no_text(tmp_path, monkeypa
         assert keyed(served, "c", text="interrupted").status_code == 200
 
 
-def test_a_damaged_idempotency_file_refuses_writes_with_a_key_until_it_is_deleted(tmp_path):
+@pytest.mark.parametrize("name", [TABLE_FILE, "idempotency.sqlite"])
+def test_a_damaged_idempotency_file_refuses_writes_with_a_key_until_it_is_deleted(tmp_path, name):
+    with serving(tmp_path):
+        pass
+    (tmp_path / name).write_text("damaged" * 100)
     with serving(tmp_path) as served:
-        for path in (tmp_path / TABLE_FILE, tmp_path / RELEASED_FILE):
-            path.write_text("damaged" * 100)
-            assert (keyed(served, "a", text="x").status_code, served.rows) == (503, 0)
-            path.unlink()
+        assert (keyed(served, "a", text="x").status_code, served.rows) == (503, 0)
+        (tmp_path / name).unlink()
         assert keyed(served, "a", text="x").status_code == 200
 
 
