@@ -21,6 +21,7 @@ from hive.node.config import NodeConfig
 from hive.node.home import NODE, Home, make_datagram_key
 from hive.node.identity.records import Identity, own_node, records_named
 from hive.node.inventory.restoring import restore_files
+from hive.node.migrations import migrate
 from hive.node.node import Node, driven
 from hive.node.reporting.logs import Log
 from hive.store.backups.backup import restore
@@ -62,6 +63,7 @@ async def backup_node(backup: Path, scratch: Path) -> AsyncIterator[Node]:
     settings, keyring = await trio.to_thread.run_sync(_copy, backup, home)
     with await trio.to_thread.run_sync(home.open_store, settings) as store:
         async with driven(_BackupNode(home, settings, keyring, store, log)) as node:
+            await migrate(node)
             await node.projects.start()
             node.relocator.start()
             yield node

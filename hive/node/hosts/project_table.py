@@ -8,22 +8,16 @@ URL.
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections.abc import Callable, Iterable, Sequence
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from hive.errors import ConfigError
 from hive.memory.namespaces import is_namespace
 from hive.memory.sharing import Sharing, original_first, reconcile
-from hive.node.hosts.git import UnreadableRepository
 from hive.node.hosts.identity import Identity
 from hive.node.hosts.off_periods import OffSwitch
-from hive.node.hosts.repositories import Repository, digest_of, repository_at
+from hive.node.hosts.repositories import Repository, digest_of
 
-RELEASED_FILE: Final = "mcp/projects.json"
-"""Where release 0.5 kept its projects."""
 _SUFFIX_LENGTH: Final = 8
 _STEM_LENGTH_MAX: Final = 48
 _NAMESPACE_FIELDS: Final = ("name", "bound", "founder", "stopped")
@@ -209,29 +203,3 @@ def decode_entries(stored: bytes) -> list[ProjectEntry]:
     if not isinstance(rows := json.loads(stored), list):
         raise ValueError("the projects are not a list")
     return [ProjectEntry.from_untrusted(each) for each in rows]
-
-
-def released_entries(home: Path) -> list[ProjectEntry]:
-    """The projects of release 0.5. Raises `ConfigError` if their file is damaged."""
-    file, found = home / RELEASED_FILE, list[ProjectEntry]()
-    try:
-        for name, clones in (json.loads(file.read_bytes()) if file.exists() else {}).items():
-            for folder, path, origin in clones:
-                entry = ProjectEntry.from_untrusted({"name": name, "origin": origin})
-                now = _readable_repository(path)
-                if now and origin in ("", now.released_origin):
-                    entry = entry._replace(identity=entry.identity.at(now))
-                elif not origin:
-                    lost = Identity(path=digest_of(path), lost_folder=digest_of(folder))
-                    entry = entry._replace(identity=lost)
-                found.append(entry)
-    except (ValueError, TypeError, AttributeError, OSError) as error:
-        raise ConfigError(f"{file} is damaged: {error}", hint="correct or remove it") from None
-    return list(dict.fromkeys(found))
-
-
-def _readable_repository(git: str) -> Repository | None:
-    try:
-        return repository_at(Path(git)) if os.path.isdir(git) else None
-    except UnreadableRepository:  # its recorded origin or path still identifies it
-        return None

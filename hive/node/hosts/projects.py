@@ -26,21 +26,19 @@ from hive.memory.sharing import Sharing, after_move, with_moved
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
-from hive.node.home import Home
 from hive.node.hosts.continuation import next_repair
 from hive.node.hosts.identification import KnownProjects
 from hive.node.hosts.project_table import (
-    RELEASED_FILE,
     ProjectEntry,
     decode_entries,
     encode_entries,
     merged,
     merged_by_project,
-    released_entries,
 )
 from hive.node.hosts.repositories import Repository
 from hive.node.identity.agents import Agents
 from hive.node.identity.records import PROJECTS_RESTORED, PROJECTS_REVERTED, REVOCATIONS_KEPT
+from hive.node.postponed import Feature, PostponedSteps
 from hive.node.presentation import views
 from hive.node.reporting.logs import Log
 from hive.protocol.core import OwnNode
@@ -67,10 +65,10 @@ class _Node(Protocol):
     access: AccessPolicy
     agents: Agents
     federation: FederationId
-    home: Home
     is_copy: bool
     log: Log
     own: OwnNode
+    postponed: PostponedSteps
     settings: NodeConfig
     store: LmdbStore
     trust: TrustState
@@ -132,15 +130,14 @@ class Projects:
     async def start(self) -> None:
         """Converts the projects of earlier releases, so that the next backup has them."""
         try:
-            await self._import_released()
             await self._repair_doubles()
         except HiveError as error:  # `open` tries again, and reports it to the host
             self._node.log.write("warning", "projects_not_imported", reason=str(error))
 
     async def open(self, repository: Repository, personal: str) -> ProjectEntry:
         """The repository's entry. It is saved if the table has room."""
+        await self._node.postponed.finish(Feature.PROJECTS)
         async with self._lock:
-            await self._import_released()
             await self._repair_doubles()
             known = KnownProjects(
                 [
@@ -194,7 +191,7 @@ class Projects:
         A project keeps its state in the new federation if the person shares it there, or has
         shared it under its own name.
         """
-        await old._import_released()
+        await old._node.postponed.finish(Feature.PROJECTS)
         old_personal = old._node.settings.namespace
         personal = renamed(old_personal)
         shared = [
@@ -249,7 +246,7 @@ class Projects:
             return False
         if any(name in other.sharing.read_names for other in self.entries):
             return False
-        return not (self._is_taken(personal, name) or self._began_elsewhere(personal, name))
+        return not (self._is_taken(personal, name) or self.began_elsewhere(personal, name))
 
     def _is_taken(self, personal: str, name: str) -> bool:
         """Whether a name is reserved, belongs to a project, or has further holders or readers."""
@@ -269,7 +266,7 @@ class Projects:
     def _is_used(self, personal: str, name: str) -> bool:
         return is_used(self._node.store, personal, name)
 
-    def _began_elsewhere(self, personal: str, name: str) -> bool:
+    def began_elsewhere(self, personal: str, name: str) -> bool:
         """Whether another node of this organisation wrote there before this one did."""
         store = self._node.store
         starts = (store.chain_slice(x.chain, 1, 1) for x in store.heads(f"{personal}/{name}"))
@@ -308,26 +305,6 @@ class Projects:
             return None
         is_current = row.get("federation") == self._node.federation.hex()
         return entry.announced if is_current and (entry.identity.origin or entry.name) else None
-
-    async def _import_released(self) -> None:
-        """A name that two repositories had stays with the first. The other only reads there."""
-        node = self._node
-        if not (file := node.home.path / RELEASED_FILE).exists():
-            return
-        entries = list(self.entries)
-        for entry in await trio.to_thread.run_sync(released_entries, node.home.path):
-            origins = {other.identity.origin for other in entries if other.name == entry.name} - {
-                ""
-            }
-            is_second = bool(origins) and entry.identity.origin not in origins
-            if is_second or self._began_elsewhere(node.settings.namespace, entry.name):
-                entries.append(entry._replace(sharing=Sharing(other_names=(entry.name,))))
-            else:
-                entries.append(entry)
-        await self._save(list(dict.fromkeys(entries)))
-        if not node.store.is_read_only:
-            file.unlink(missing_ok=True)
-            file.with_suffix(".lock").unlink(missing_ok=True)
 
     async def _save(self, entries: Sequence[ProjectEntry]) -> None:
         if len(entries) > ENTRY_COUNT_MAX:

@@ -15,7 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from hive.errors import HiveError
-from hive.node.migrations import step3_tokens, step4_idempotency_keys
+from hive.node.migrations import step3_tokens, step4_idempotency_keys, step5_project_file
 from hive.node.postponed import Feature
 
 if TYPE_CHECKING:
@@ -32,6 +32,7 @@ class _Step(NamedTuple):
 _STEPS: Final = (
     _Step(step3_tokens.run, Feature.TOKENS),
     _Step(step4_idempotency_keys.run, Feature.IDEMPOTENCY_KEYS),
+    _Step(step5_project_file.run, Feature.PROJECTS),
 )
 """In their order."""
 

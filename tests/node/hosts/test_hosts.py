@@ -36,6 +36,13 @@ def write_released_file(home, **projects):
     (home / "mcp/projects.json").write_text(json.dumps(rows))
 
 
+async def upgrade_with(world, node, **projects):
+    await world.stop(node)
+    write_released_file(world.machines[node].home.path, **projects)
+    await world.restart(node)
+    await world.settle()
+
+
 async def namespace(world, node, clone):
     return (await world.call(node, "project", **clone))["namespace"]
 
@@ -46,14 +53,14 @@ def test_a_second_machine_shares_and_stops_with_the_first_and_namesakes_stay_out
 
     @in_world
     async def scenario(world):
-        write_released_file(world.machines["acme-1"].home.path, api=api)
+        await upgrade_with(world, "acme-1", api=api)
         await world.call("acme-1", "remember", text="make ship", namespace="acme/api")
         assert await namespace(world, "acme-1", api) == "acme/api"
         shared = (await world.call("acme-1", "project_invite", name="bell", **api))["namespace"]
         await world.settle()
         assert (await world.call("bell-1", "list", prefix="acme"))["memories"]
         # Release 0.5 gave the unrelated repository on this machine the same name.
-        write_released_file(world.machines["acme-2"].home.path, api=others[0])
+        await upgrade_with(world, "acme-2", api=others[0])
         assert await namespace(world, "acme-2", same) == shared
         for other in others:
             assert await namespace(world, "acme-2", other) not in ("acme/api", shared)
