@@ -64,7 +64,6 @@ async def backup_node(backup: Path, scratch: Path) -> AsyncIterator[Node]:
     with await trio.to_thread.run_sync(home.open_store, settings) as store:
         async with driven(_BackupNode(home, settings, keyring, store, log)) as node:
             await migrate(node)
-            await node.projects.start()
             node.relocator.start()
             yield node
 

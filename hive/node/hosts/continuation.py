@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from hive.memory.sharing import can_merge_unasked, merge
+from hive.memory.sharing import merge
 from hive.node.hosts.project_table import ProjectEntry
 
 
@@ -95,17 +95,3 @@ def continued(old: ProjectEntry, new: ProjectEntry, personal: str) -> ProjectEnt
         old.identity.continued_by(new.identity),
         old.switch.including(new.switch),
     )
-
-
-def next_repair(entries: Sequence[ProjectEntry], personal: str) -> ProjectEntry | None:
-    """One entry for the two that release 0.7 kept when a project was continued.
-
-    If that would share more than before, they stay apart until `continued_by_binding` applies.
-    """
-    for new in (entry for entry in entries if entry.identity.previous_origin):
-        for old in predecessors(new, entries):
-            records = old.sharing, new.sharing
-            is_double = old.identity.origin and new.sharing.was_bound_to(old.sharing, personal)
-            if is_double and can_merge_unasked(*records, personal):
-                return continued(old, new, personal)
-    return None

@@ -18,7 +18,7 @@ from typing import Final, Protocol
 
 import trio
 
-from hive.errors import HiveError, StateError
+from hive.errors import StateError
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import State
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS
@@ -26,7 +26,6 @@ from hive.memory.sharing import Sharing, after_move, with_moved
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
-from hive.node.hosts.continuation import next_repair
 from hive.node.hosts.identification import KnownProjects
 from hive.node.hosts.project_table import (
     ProjectEntry,
@@ -127,18 +126,10 @@ class Projects:
         ]
         return merged(found) if found else ProjectEntry(Sharing(name))
 
-    async def start(self) -> None:
-        """Converts the projects of earlier releases, so that the next backup has them."""
-        try:
-            await self._repair_doubles()
-        except HiveError as error:  # `open` tries again, and reports it to the host
-            self._node.log.write("warning", "projects_not_imported", reason=str(error))
-
     async def open(self, repository: Repository, personal: str) -> ProjectEntry:
         """The repository's entry. It is saved if the table has room."""
         await self._node.postponed.finish(Feature.PROJECTS)
         async with self._lock:
-            await self._repair_doubles()
             known = KnownProjects(
                 [
                     *self.entries,
@@ -161,11 +152,8 @@ class Projects:
     async def put(self, entry: ProjectEntry) -> None:
         """Saves a change to an entry that `open` returned."""
         async with self._lock:
-            await self._put(entry)
-
-    async def _put(self, entry: ProjectEntry) -> None:
-        others = [old for old in self.entries if not entry.sharing.includes(old.name)]
-        await self._save([*others, entry])
+            others = [old for old in self.entries if not entry.sharing.includes(old.name)]
+            await self._save([*others, entry])
 
     async def update(self, edit: Callable[[Sequence[ProjectEntry]], list[ProjectEntry]]) -> bool:
         """Changes the whole table. Returns whether the result differs."""
@@ -174,12 +162,6 @@ class Projects:
             if has_changed := entries != self.entries:
                 await self._save(entries)
             return has_changed
-
-    async def _repair_doubles(self) -> None:
-        for _ in range(sum(bool(entry.identity.previous_origin) for entry in self.entries)):
-            if (repaired := next_repair(self.current, self._node.settings.namespace)) is None:
-                return
-            await self._put(repaired)
 
     async def remove(self, is_unwanted: Callable[[ProjectEntry], bool]) -> bool:
         """Returns whether any entry was removed."""

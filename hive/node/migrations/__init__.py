@@ -15,7 +15,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from hive.errors import HiveError
-from hive.node.migrations import step3_tokens, step4_idempotency_keys, step5_project_file
+from hive.node.migrations import (
+    step3_tokens,
+    step4_idempotency_keys,
+    step5_project_file,
+    step6_project_doubles,
+)
 from hive.node.postponed import Feature
 
 if TYPE_CHECKING:
@@ -33,6 +38,7 @@ _STEPS: Final = (
     _Step(step3_tokens.run, Feature.TOKENS),
     _Step(step4_idempotency_keys.run, Feature.IDEMPOTENCY_KEYS),
     _Step(step5_project_file.run, Feature.PROJECTS),
+    _Step(step6_project_doubles.run, Feature.PROJECTS),
 )
 """In their order."""
 

@@ -25,7 +25,6 @@ def as_in_release_7(monkeypatch):
     """Until `undo`, a continued project keeps two entries."""
     with monkeypatch.context() as patch:
         patch.setattr("hive.api.admin.sharing.continued_by_binding", lambda *_: [])
-        patch.setattr("hive.node.hosts.projects.next_repair", lambda *_: None)
         yield patch
 
 
@@ -49,21 +48,24 @@ def test_a_continued_project_offers_all_its_memories(team, change):
 
 @pytest.mark.parametrize("upgrade", ["before the transfer", "before the stop", "after the stop"])
 def test_a_withdrawal_after_a_transfer_leaves_the_private_memories(team, as_in_release_7, upgrade):
-    def reach(moment):
+    async def reach(moment, world, node):
         if moment == upgrade:
             as_in_release_7.undo()
+            await world.stop(node)
+            await world.restart(node)
+            await world.settle()
 
     @team
     async def scenario(world, ann, bob):
         await bob.store("private first")
         shared = await ann.share_with(bob)
         await bob.store("shared first")
-        reach("before the transfer")
+        await reach("before the transfer", world, bob.node)
         bob.repository |= TRANSFER
         await bob.call("project_bind", namespace=shared)
-        reach("before the stop")
+        await reach("before the stop", world, bob.node)
         await bob.call("project_unshare")
-        reach("after the stop")
+        await reach("after the stop", world, bob.node)
         await world.stop(bob.node)
         await world.settle()
         await bob.call("forget_matching", prefix=shared, org=bob.org)
