@@ -20,6 +20,7 @@ from hive.node.migrations import (
     step4_idempotency_keys,
     step5_project_file,
     step6_project_doubles,
+    step7_false_outcomes,
 )
 from hive.node.postponed import Feature
 
@@ -39,6 +40,7 @@ _STEPS: Final = (
     _Step(step4_idempotency_keys.run, Feature.IDEMPOTENCY_KEYS),
     _Step(step5_project_file.run, Feature.PROJECTS),
     _Step(step6_project_doubles.run, Feature.PROJECTS),
+    _Step(step7_false_outcomes.run),
 )
 """In their order."""
 
