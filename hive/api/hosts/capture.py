@@ -30,6 +30,7 @@ from hive.node.hosts.masking import masked, masked_words, without_credentials
 from hive.node.hosts.off_periods import said_while_off
 from hive.node.hosts.privacy import require_private
 from hive.node.node import Node
+from hive.node.postponed import Feature
 from hive.protocol.ports import PutMeta
 from hive.wire.ids import DeltaId, Digest, RecordId
 
@@ -133,14 +134,15 @@ def _stored_text(text: str) -> str:
 
 
 async def _update_history(node: Node, prefix: str, namespace: str) -> None:
-    store, writes = node.store, node.outbox.entries.values()
+    await node.postponed.finish(Feature.CAPTURES)
+    store = node.store
+    writes = node.outbox.entries.values()
     queued = [(each.id, each.content) for each in writes if each.write.namespace == namespace]
 
     saved: list[PutMeta] = []
 
     def update() -> None:
-        first = capture_marks.migration(store, node.home.path)
-        if first := [*first, *history.missing_entries(store, queued)]:
+        if first := list(history.missing_entries(store, queued)):
             store.apply(first)
             saved.extend(first)
         for page in history.catch_up(store, prefix):

@@ -21,6 +21,7 @@ from hive.node.migrations import (
     step5_project_file,
     step6_project_doubles,
     step7_false_outcomes,
+    step8_capture_marks,
 )
 from hive.node.postponed import Feature
 
@@ -41,6 +42,7 @@ _STEPS: Final = (
     _Step(step5_project_file.run, Feature.PROJECTS),
     _Step(step6_project_doubles.run, Feature.PROJECTS),
     _Step(step7_false_outcomes.run),
+    _Step(step8_capture_marks.run, Feature.CAPTURES, waits_for_use=True),
 )
 """In their order."""
 

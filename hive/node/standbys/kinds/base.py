@@ -17,6 +17,7 @@ from hive.node.credentials.tokens import TokenTable
 from hive.node.facades.network import Network
 from hive.node.home import Home
 from hive.node.hosts.projects import Projects
+from hive.node.postponed import PostponedSteps
 from hive.node.standbys.kind import Kind, Row, SavedNode
 from hive.node.standbys.service import Standbys
 from hive.protocol.core import OwnNode
@@ -34,6 +35,7 @@ class SharingNode(Protocol):
     home: Home
     network: Network
     own: OwnNode
+    postponed: PostponedSteps
     projects: Projects
     settings: NodeConfig
     store: LmdbStore

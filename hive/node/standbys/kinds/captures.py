@@ -5,12 +5,10 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-import trio
-
 from hive.memory.projects import Project
-from hive.node.concurrency.committing import commit_in_order
 from hive.node.hosts.capture_history import ENTRY_META
-from hive.node.hosts.capture_marks import DESTINATIONS_META, migration
+from hive.node.hosts.capture_marks import DESTINATIONS_META
+from hive.node.postponed import Feature
 from hive.node.standbys.kind import Row
 from hive.node.standbys.kinds.base import MetaKind, SharingNode, canonical_json
 from hive.node.standbys.kinds.residency import Residency
@@ -37,7 +35,7 @@ class Captures(MetaKind):
 
 
 class LegacyCaptures(Captures):
-    """The marks of release 0.5, and the list of their destinations. Both merge by union."""
+    """The `capture_marks`, and the list of their destinations. Both merge by union."""
 
     name = "legacy-captures"
     prefix = DESTINATIONS_META
@@ -54,9 +52,7 @@ class LegacyCaptures(Captures):
 
     async def merge(self, rows: Sequence[Row]) -> None:
         # First, because a stored list of destinations also means that this home is migrated.
-        node = self._node
-        if writes := await trio.to_thread.run_sync(migration, node.store, node.home.path):
-            await commit_in_order(node.store, writes)
+        await self._node.postponed.finish(Feature.CAPTURES)
         await super().merge(rows)
 
     async def revision(self) -> object:
