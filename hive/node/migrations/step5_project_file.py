@@ -28,7 +28,7 @@ FILE: Final = "mcp/projects.json"
 
 async def run(node: NodeParts) -> None:
     file = node.home.path / FILE
-    if not os.path.exists(file):
+    if not file.exists():
         return
     old = await trio.to_thread.run_sync(_entries_in, file)
     await node.projects.update(partial(_with_entries, node, old))

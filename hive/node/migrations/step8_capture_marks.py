@@ -31,7 +31,6 @@ async def run(node: NodeParts) -> None:
     if node.store.meta(DESTINATIONS_META) is None:
         writes = await trio.to_thread.run_sync(_copied_marks, node.store, node.home.path)
         await commit_in_order(node.store, writes)
-        node.kinds.captures.publish(writes)
 
 
 def _copied_marks(store: StoreReader, home: Path) -> list[PutMeta]:
