@@ -152,6 +152,7 @@ def _repair_stopped(
     from hive.node.home import Home
     from hive.node.identity.rebuild import Loss, Rebuilder
     from hive.node.identity.recovered_keys import rotation_warnings, rotations_since_backup
+    from hive.node.migrations import migrate_for_repair
     from hive.store.backups.backup import opened_backup
 
     home = Home(session.home)
@@ -160,7 +161,7 @@ def _repair_stopped(
     passphrase = session.passphrase(home.keys)
     keyring = home.open_keyring(passphrase)
     rebuilder = Rebuilder(home, keyring, peers)
-    rebuilder.undo_interrupted_swap()
+    migrate_for_repair(home.path)
     has_lost_settings = not home.exists or not (home.settings().federation or home.store.exists())
     if has_lost_settings:
         rebuilder.recover_settings(listen)

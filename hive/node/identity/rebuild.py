@@ -149,19 +149,6 @@ class Rebuilder:
         other = Loss.MAYBE_REVOKED if unknown - set(lost.values()) else Loss.UNRECORDED
         return {name: Loss.REVOKED if id in revoked else other for name, id in lost.items()}
 
-    def undo_interrupted_swap(self) -> None:
-        """Puts the store back if a rebuild or a restore of release 0.11 ended between two renames.
-
-        Otherwise the next rebuild would start empty, without the writes that no peer has.
-        """
-        store = self._home.store
-        previous = [path for path in store.parent.glob("store.before-*") if path.is_dir()]
-        if previous and store.with_suffix(".restored").exists() and not store.exists():
-            try:
-                max(previous, key=lambda path: path.stat().st_ctime_ns).rename(store)
-            except OSError as error:
-                raise fault_of(error) from None
-
     def repair_in_place(self, backup: Path | None) -> int | None:
         """Repairs indexes and trust records. Returns the number of corrected index entries, or None
         if the store must be rebuilt."""

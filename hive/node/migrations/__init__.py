@@ -12,10 +12,12 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from hive.errors import HiveError
 from hive.node.migrations import (
+    step1_store_swap,
     step3_tokens,
     step4_idempotency_keys,
     step5_project_file,
@@ -45,6 +47,11 @@ _STEPS: Final = (
     _Step(step8_capture_marks.run, Feature.CAPTURES, waits_for_use=True),
 )
 """In their order."""
+
+
+def migrate_for_repair(home: Path) -> None:
+    """Runs the step that only a repair may run, before it looks at the store."""
+    step1_store_swap.run(home)
 
 
 async def migrate(node: NodeParts) -> None:

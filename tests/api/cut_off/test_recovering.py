@@ -150,7 +150,6 @@ async def rebuild(machine, peer):
     """What `hive repair --peer` does before it starts the node."""
     with machine.command():
         rebuilder = Rebuilder(machine.home, machine.home.open_keyring(None), [peer.listen])
-        rebuilder.undo_interrupted_swap()
         await trio.to_thread.run_sync(rebuilder.rebuild)
 
 
