@@ -13,6 +13,8 @@ def test_what_release_0_5_captured_is_not_repeated_and_stays_erased(in_world):
         where = destination(place["namespace"], author)
         with Marks(marks_file(world.machines["acme-1"].home.path)) as marks:
             take(marks, (Item(each, tags=("user",)).digest(where) for each in texts))
+        await world.stop("acme-1")
+        await world.restart("acme-1")  # the upgrade, before the message is erased
         await world.call("acme-1", "forget", ids=[made["id"]])
         assert not (await capture(world, *texts))["ids"]
         (id,) = (await capture(world, *texts, project="blog"))["ids"]
