@@ -21,6 +21,7 @@ EDGE_FIELDS: Final = (
     "org_name",
     "regions",
     "federation",
+    "foreign",
 )
 
 _NOT_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
@@ -43,7 +44,8 @@ def graphml_lines(links: Iterable[Mapping[str, Any]]) -> Iterator[str]:
                 nodes[name] = f"n{len(nodes)}"
                 yield f'<node id="{nodes[name]}">{_data("label", name)}</node>'
         source, target = (nodes[name] for name in ends)
-        data = "".join(_data(field, link[field]) for field in EDGE_FIELDS if link.get(field))
+        values = {field: link[field] for field in EDGE_FIELDS if link.get(field)}
+        data = "".join(_data(field, "true" if x is True else x) for field, x in values.items())
         yield f'<edge id="{link["id"]}" source="{source}" target="{target}">{data}</edge>'
     yield "</graph>"
     yield "</graphml>"

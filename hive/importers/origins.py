@@ -1,4 +1,8 @@
-"""Returns hive's own exports to their namespaces, so that no further holder gets them."""
+"""Keeps imported entries from readers and authors that they did not have before.
+
+Hive's own exports return to their namespaces, without the entries that partners wrote. Entries
+that another product marked as private stay out of shared namespaces.
+"""
 
 from __future__ import annotations
 
@@ -6,11 +10,16 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence, Set
 from dataclasses import replace
 from itertools import compress
+from typing import Final
 
 from hive.errors import ConfigError, NotPermitted, Refused
 from hive.graph.model import Fact
 from hive.importers.model import UNKNOWN_ORIGIN, Caller, Document, Item, Origin
-from hive.trust.capability import is_narrower_place
+from hive.memory.namespaces import is_namespace
+from hive.memory.private_mark import is_marked_private
+from hive.trust.capability import covers_namespace, is_narrower_place
+
+_PARTNERS: Final = "entries by {}, which only `--namespace` signs as your own"
 
 
 def by_namespace(
@@ -19,20 +28,71 @@ def by_namespace(
     """For an import that names no namespace. Raises `NotPermitted` if it must name one."""
     default = client.call("destination", agent=agent)["namespace"]
     found: dict[str, list[Document]] = defaultdict(list)
+    has_exports = any(document.origins for document in documents)
+    org = client.call("capabilities", agent=agent)["org"] if has_exports else ""
+    refusals: list[NotPermitted] = []
     for document in documents:
         if not document.origins:
             found[default].append(document)
             continue
         values: dict[str, set[Item | Fact]] = defaultdict(set)
+        left_out = document.left_out.copy()
         for origin, exported in document.origins.items():
-            values[_checked_namespace(client, document, origin, agent)].update(exported)
+            if _is_own(client, origin, org, agent):
+                values[_checked_namespace(client, document, origin, agent)].update(exported)
+            else:
+                left_out[_PARTNERS.format(origin.org_name[:64] or "a partner")] += len(exported)
+                refusals.append(_partners_error(document, origin))
         everything: set[Item | Fact] = {*document.items, *document.links}
-        if others := everything.difference(*values.values()):
+        if others := everything.difference(*document.origins.values()):
             values[default] |= others
-        for number, (namespace, wanted) in enumerate(values.items()):
+        for number, (namespace, wanted) in enumerate(values.items() or [(default, set())]):
             part = _part(document, wanted, has_others=namespace == default)
-            found[namespace].append(replace(part, left_out=Counter()) if number else part)
+            found[namespace].append(replace(part, left_out=Counter() if number else left_out))
+    if refusals and not any(part.items or part.links for parts in found.values() for part in parts):
+        raise refusals[0]
     return found or {default: []}
+
+
+def without_private(document: Document) -> Document:
+    """The document for a shared namespace: without private memories, and the links to them."""
+    if not (private := set(filter(is_marked_private, document.items))):
+        return document
+    wanted: set[Item | Fact] = {*document.items, *document.links} - private
+    part = _part(document, wanted, has_others=True)
+    part.memory_links = [
+        fact
+        for fact in document.memory_links
+        if private.isdisjoint(map(document.ids.get, (fact.subject, fact.object)))
+    ]
+    part.left_out = document.left_out + Counter(
+        {
+            "memories with `scope: private`, because the namespace is shared": len(private),
+            "links to private memories": len(document.memory_links) - len(part.memory_links),
+        }
+    )
+    return part
+
+
+def _is_own(client: Caller, origin: Origin, org: str, agent: str | None) -> bool:
+    """Whether the importing organisation `org` wrote an entry, perhaps before it moved."""
+    if origin.is_foreign:
+        return False
+    if origin.org_name in ("", org):
+        return True
+    if not (is_namespace(origin.namespace) and covers_namespace(origin.org_name, origin.namespace)):
+        return False
+    # A move renames the organisation, and leaves its former namespaces as aliases.
+    return "alias" in client.call("destination", namespace=origin.namespace, agent=agent)
+
+
+def _partners_error(document: Document, origin: Origin) -> NotPermitted:
+    return NotPermitted(
+        f"{document.path} was exported from {origin.namespace[:200]}, and has only entries of "
+        f"other organisations, such as {origin.org_name[:64]}; nothing was imported",
+        hint="name the destination with --namespace; they are then signed as your own, and all its "
+        "holders get the whole file",
+    )
 
 
 def _part(document: Document, wanted: Set[Item | Fact], *, has_others: bool) -> Document:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.graph.model import format_time
-from hive.importers.model import Document, FileRecord, Origin
+from hive.importers.model import PLACEMENT_FIELDS, Document, FileRecord, Origin
 from hive.importers.values import is_missing, nested, number_of, tags_of, typed
 from hive.memory.deltas.attributes import ATTRIBUTES
 from hive.memory.deltas.metadata import PRIORITY_MAX, is_json_value
@@ -58,7 +58,7 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     if 0 < values["expires_at_ms"] <= clocks.read().wall_us // 1_000:
         document.skip(place, "it has expired")
         return
-    document.left_out.update(f"field `{key}`" for key in others if key not in Origin._fields)
+    document.left_out.update(f"field `{key}`" for key in others if key not in PLACEMENT_FIELDS)
     first = len(document.items)
     add(document, values, {}, place)
     document.origins.setdefault(Origin.of(record), []).extend(document.items[first:])
