@@ -177,7 +177,7 @@ def verify_export(
     trusted = read_founded(federation).state.federation if federation else None
     if path is None:
         status = session.call("governance_status")
-        first = 1 if status.get("archive", True) else status["first"]
+        first = 1 if status["archive"] else status["first"]
         verifier = verify_log(_export(session, first, 0)[0], present_ms())
     else:
         verifier = _verify_file(path)

@@ -195,12 +195,12 @@ def status(session: Session) -> None:
         ("Tolerates", counted(found["faults"], "lying voter")),
         ("Last entry", f"{found['index']} ({found['head'][:12]})"),
         ("Resets", max(found["generation"] - 1, 0) or None),
-        ("History", "kept" if found.get("archive", True) else f"from entry {found['first']}"),
+        ("History", "kept" if found["archive"] else f"from entry {found['first']}"),
         ("Nodes", found["nodes"]),
         ("Final up to", moment(found["frontier_ms"])),
     ]
     notes = ["A voter change is in progress."] if found["changing"] else []
-    for prefix, (orderer, *backups) in found.get("orderers", {}).items():
+    for prefix, (orderer, *backups) in found["orderers"].items():
         notes.append(f"{orderer} orders {prefix}; backups: {', '.join(backups) or 'none'}")
     notes += [f"warning: {unbroken(each)}" for each in found["warnings"]]
     text = "\n".join([verdict, "", facts(summary), "", _voters(found), *notes])

@@ -31,7 +31,7 @@ _SUFFIXES = (".csv", ".tsv", ".graphml", *_JSON)
 @command("import", example="hive kg import links.csv")
 @click.argument("file", type=click.Path(path_type=Path, allow_dash=True))
 @click.argument("places", nargs=-1, metavar="[FILE:LINE]...")
-@click.option("--encoding", help="The file's encoding, if it is not UTF-8 or UTF-16.")
+@click.option("--encoding", help="For a file without a byte order mark.  [default: UTF-8]")
 @click.option("--all-or-nothing", is_flag=True, help="Write nothing if any link is invalid.")
 @click.option(
     "--inclusive-end",

@@ -60,7 +60,7 @@ def shown(found: Mapping[str, Any]) -> str:
         for entry in found["entries"]
     ]
     forks = [f"Fork proven: {_fork(fork)}" for fork in found["forks"]]
-    forks += [f"Fork healed after a revert: {_fork(x)}" for x in found.get("healed_forks", ())]
+    forks += [f"Fork healed after a revert: {_fork(x)}" for x in found["healed_forks"]]
     return "\n\n".join(filter(None, (table(rows), *forks)))
 
 

@@ -46,7 +46,7 @@ def doctor(session: Session) -> None:
         finding.setdefault("harm", harm_of(finding))
     session.say(_verdict(found))
     session.emit(found, _sections(found["findings"]))
-    for advice in found.get("advice", ()):
+    for advice in found["advice"]:
         session.say(f"Advice: {advice}")
     if paths := found.get("paths"):
         counts = ", ".join(f"{count} by {path}" for path, count in paths.items())

@@ -47,7 +47,7 @@ def peers(session: Session, is_tree: bool) -> None:
     found = session.call("peers")
     labelled = [{**peer, "name": peer.get("label", peer["name"])} for peer in found["peers"]]
     known = {peer["peer"] for peer in labelled}
-    members = (*found.get("absent", ()), *found.get("unchecked", ()))
+    members = (*found["absent"], *found["unchecked"])
     labelled += [{**each, "name": each["label"]} for each in members if each["peer"] not in known]
     rows = [tuple(_cell(peer.get(column, "")) for column in _COLUMNS) for peer in labelled]
     session.emit(found, table([tuple(_COLUMNS.values()), *rows]) if rows else "")

@@ -33,20 +33,18 @@ def status_text(found: _Report) -> str:
     """The result of the operation `status` for a person to read."""
     rows = [*_identity(found), *_network(found), *_pool(found), *_writes(found)]
     rows += [*_store(found), *_work(found), *_dependencies(found)]
-    parts = [_summary(found), table(rows), _replication(found.get("replication", []))]
+    parts = [_summary(found), table(rows), _replication(found["replication"])]
     return "\n\n".join(filter(None, parts))
 
 
 def _summary(found: _Report) -> str:
     node = found["node"]
-    name = whose(node.get("label", node["name"]), node["org"])
+    name = whose(node["label"], node["org"])
     state = "is online" if node["address"] else "is offline"
-    writes = found.get("writes", {})
-    if writes.get("refused"):
+    writes = found["writes"]
+    if writes["refused"]:
         return f"{name} {state}, and refuses {'some ' * bool(writes['accepted_in'])}writes."
-    return (
-        f"{name} {state}, and accepts writes." if writes.get("accepted_in") else f"{name} {state}."
-    )
+    return f"{name} {state}, and accepts writes." if writes["accepted_in"] else f"{name} {state}."
 
 
 def _identity(found: _Report) -> _Rows:
@@ -60,7 +58,7 @@ def _identity(found: _Report) -> _Rows:
             yield "", "no other member has confirmed that it knows"
         if departure["to_erase"]:
             yield "", f"{entries(departure['to_erase'])} of other organisations still to erase"
-    if node.get("is_copy"):
+    if node["is_copy"]:
         yield "Clone", "this home is a clone of another node's; see `hive doctor`"
     yield "Federation", federation["id"]
     if federation["root"]:
@@ -78,23 +76,23 @@ def _identity(found: _Report) -> _Rows:
 def _network(found: _Report) -> _Rows:
     address, peers = found["node"]["address"], found["peers"]
     yield "Network", f"on; advertises {address}" if address else "off; `hive up` starts it"
-    if address and (clients := found.get("connections")):
+    if address and (clients := found["connections"]):
         refused = f"; {clients['refused']:,} refused since the start" if clients["refused"] else ""
         yield "Clients", f"{clients['count']:,} of {clients['limit']:,} connections{refused}"
     if address or peers["known"]:
         yield "Peers", f"{peers['connected']} connected, {peers['known']} known"
-    if (backlog := found.get("backlog")) and backlog["is_behind"]:
+    if (backlog := found["backlog"]) and backlog["is_behind"]:
         here = f"messages wait {backlog['wait_ms'] / 1_000:.1f} s here"
         at_peers = f"{backlog['at_peers']:,} writes or batches wait at peers"
         yield "Behind", f"{at_peers}, {here}; see `hive doctor`"
-    progress = found.get("catch_up", {})
-    if remaining := progress.get("remaining"):
+    progress = found["catch_up"]
+    if remaining := progress["remaining"]:
         share = f"{progress['fetched']:,} of {progress['fetched'] + remaining:,} entries fetched"
         more = "; still looking for more" * progress["is_comparing"]
         yield "Catching up", f"{share}, from {_listed(progress['peers'])}{more}"
-    elif progress.get("is_comparing"):
+    elif progress["is_comparing"]:
         yield "Catching up", "looking for entries that this node lacks"
-    if progress.get("is_first"):
+    if progress["is_first"]:
         yield "Reads", "may be incomplete until the first catch-up has finished"
 
 
@@ -111,46 +109,44 @@ def _pool(found: _Report) -> _Rows:
 
 
 def _writes(found: _Report) -> _Rows:
-    if writes := found.get("writes"):
-        if writes["accepted_in"] or writes["refused"]:
-            yield "Writes", f"accepted in {first_few(writes['accepted_in']) or 'no namespace'}"
-        else:
-            yield "Writes", "not checked, because this node has no valid default agent"
-        for each in writes["refused"]:
-            cause = refusal_cause(": ".join(filter(None, (each["reason"], each["detail"]))))
-            yield "", f"refused in {each['namespace']} ({cause})"
-        if writes["refused"] and not writes["accepted_in"]:  # one namespace's rule is no finding
-            yield "", "see `hive doctor`"
+    writes = found["writes"]
+    if writes["accepted_in"] or writes["refused"]:
+        yield "Writes", f"accepted in {first_few(writes['accepted_in']) or 'no namespace'}"
+    else:
+        yield "Writes", "not checked, because this node has no valid default agent"
+    for each in writes["refused"]:
+        cause = refusal_cause(": ".join(filter(None, (each["reason"], each["detail"]))))
+        yield "", f"refused in {each['namespace']} ({cause})"
+    if writes["refused"] and not writes["accepted_in"]:  # one namespace's rule is no finding
+        yield "", "see `hive doctor`"
     freshness = found["freshness"]
     state = "up to date" if freshness["is_fresh"] else "the list may be out of date"
     if not freshness["is_fresh"] and (freshness["age_ms"] or 0) > 0:
         state += f" (last confirmed {freshness['age_ms'] // 1_000:,} s ago)"
     yield "Revocations", f"{found['federation']['revocations']:,} known; {state}"
-    if freshness.get("is_clock_ahead"):
+    if freshness["is_clock_ahead"]:
         yield "Clock", "seems to be ahead; see `hive doctor`"
-    policy = found.get("policy", {})
-    if policy.get("epochs"):
+    policy = found["policy"]
+    if policy["epochs"]:
         versions = (f"{name} (version {_listed(x)})" for name, x in policy["epochs"].items())
         yield "Policies", _listed(versions)
         left_s = policy["lease_left_ms"] / 1_000
         yield "", f"confirmed by the voters for {left_s:.1f} s more" if left_s else "not confirmed"
-    if policy.get("open_actions"):
+    if policy["open_actions"]:
         yield "Approvals", f"{policy['open_actions']:,} pending; see `hive policy pending`"
 
 
 def _store(found: _Report) -> _Rows:
     store = found["store"]
-    capacity = store.get("capacity_bytes", store["bytes_max"])
+    capacity = store["capacity_bytes"]
     used = f"{size(store['bytes_used'])} of {size(capacity)} used"
     yield "Store", used + "; it is nearly full" * store["is_warning"]
-    if len(shares := store.get("shares", ())) > 1:
+    if len(shares := store["shares"]) > 1:
         yield "", _listed(f"{size(each['bytes'])} by {each['org_name']}" for each in shares)
         yield "", f"each organisation is guaranteed {size(store['guaranteed_bytes'])}"
-    if held_back := store.get("held_back"):
+    if held_back := store["held_back"]:
         names = _listed(f"{held['org_name']} ({held['resource']})" for held in held_back)
         yield "Held back", f"{names}; see `hive doctor`"
-    if "replication" not in found:
-        yield "Namespaces", first_few(store["namespaces"]) or "none"
     if "" not in store["interest"]:
         yield "Keeps only", _listed(store["interest"])
     for prefix, regions in store["residency"].items():
@@ -159,20 +155,20 @@ def _store(found: _Report) -> _Rows:
         yield "Retention", f"{prefix} is kept for {days} days"
     if store["damaged_entries"]:
         yield "Damaged", f"{store['damaged_entries']:,} entries; see `hive doctor`"
-    if found["forks"] or found.get("healed_forks"):
-        yield "Forked logs", f"{found['forks']} open, {found.get('healed_forks', 0)} healed"
+    if found["forks"] or found["healed_forks"]:
+        yield "Forked logs", f"{found['forks']} open, {found['healed_forks']} healed"
 
 
 def _work(found: _Report) -> _Rows:
     """What the node still has to erase, hand over or index."""
-    erasure, recall = found.get("erasure", {}), found.get("recall", {})
-    if erasure.get("pending"):
+    erasure, recall = found["erasure"], found["recall"]
+    if erasure["pending"]:
         pending = counted(erasure["pending"], "forgotten entry", "forgotten entries")
         deadline = f"erased within {_duration(erasure['within_s'])}, or by `hive compact`"
         yield "Erasure", f"{pending} still on disk; {deadline}"
-    if erasure.get("cut_off_bytes"):
+    if erasure["cut_off_bytes"]:
         yield "Cut off", f"{size(erasure['cut_off_bytes'])} hidden by a revocation or a fork"
-    for each in found.get("policy", {}).get("handover", ()):
+    for each in found["policy"]["handover"]:
         share = f"{each['deltas_confirmed']:,} of {each['deltas_here']:,} entries confirmed"
         by = f" by {each['to']}" if each["to"] else ""
         yield "Handover", f"{each['namespace']}: {each['state']}; {share}{by}"
@@ -199,7 +195,7 @@ def _dependencies(found: _Report) -> _Rows:
             yield "", f"{entries(postgres['erasures_pending'])} still to erase"
         if postgres["error"]:
             yield "", postgres["error"]
-    for stall in found.get("stalled", ()):
+    for stall in found["stalled"]:
         waiting = f"for {_duration(stall['seconds'])}, waiting for {_listed(stall['peers'])}"
         yield "Stalled", f"{stall['work']} ({stall['what']}) {waiting}"
 

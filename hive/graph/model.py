@@ -13,6 +13,7 @@ from typing import Final, Literal, NamedTuple, Protocol
 from hive.errors import ConfigError, DeltaTooLarge
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX, LinkBody, LinkBodyV2
+from hive.wire.clock import iso_time
 
 Direction = Literal["out", "in", "both"]
 
@@ -224,5 +225,4 @@ def format_time(at_ms: int) -> str | None:
     """ISO 8601 in UTC; None for an open bound."""
     if not OPEN_START < at_ms < OPEN_END:
         return None
-    precision = "milliseconds" if at_ms % 1_000 else "seconds"
-    return (_EPOCH + timedelta(milliseconds=at_ms)).isoformat("T", precision)[:-6] + "Z"
+    return iso_time(at_ms, "milliseconds" if at_ms % 1_000 else "seconds")

@@ -22,6 +22,7 @@ from dataclasses import field, replace
 from itertools import takewhile
 from typing import Final, NamedTuple
 
+from hive.batches import batched
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, Pen, Unsigned, compose, sign_off
@@ -307,8 +308,7 @@ class Authoring(Component):
         batches, stored = list[Unsigned](), self._head(job)
         if refusal := self._log_refusal(job, stored, now):
             return refusal
-        for at in range(0, len(command.drafts), BATCH_COUNT_MAX):
-            some = command.drafts[at : at + BATCH_COUNT_MAX]
+        for some in batched(command.drafts, BATCH_COUNT_MAX):
             drafts = [self.citing(draft, job.namespace) for draft in some]
             last = batches[-1].head if batches else head or stored
             batches.append(compose(self._pen(job, leaf), drafts, last, *self._time(now, drafts)))

@@ -22,6 +22,7 @@ from hive.api.watches.feed_filter import FeedFilter
 from hive.api.watches.summaries import may_be_relevant, may_pass
 from hive.api.watches.topic import Topic
 from hive.api.watches.waiter import Examined, Waiter
+from hive.batches import batched
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
@@ -58,7 +59,7 @@ class Position:
     def parse(cls, position: bytes, now_ms: int) -> Position:
         in_pool = position[_FIELDS_BYTES_MAX:]
         position = position[:_FIELDS_BYTES_MAX]
-        row, *remote = (int.from_bytes(position[at : at + 8]) for at in range(0, len(position), 8))
+        row, *remote = (int.from_bytes(part) for part in batched(position, 8))
         epoch = remote.pop() if len(remote) % 2 else NO_EPOCH
         since_ms, seen_us = remote or (now_ms, 0)
         return cls(row, since_ms, seen_us, epoch, in_pool)

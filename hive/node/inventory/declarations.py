@@ -430,7 +430,7 @@ INVENTORY: Final = (
         retire=Retire.AGENTS,
     ),
     Item(
-        "The idempotency keys of release 0.9 and older",
+        "Old idempotency keys, until their migration",
         Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
@@ -513,7 +513,7 @@ INVENTORY: Final = (
         meta=("relocations",),
     ),
     Item(
-        "The projects of release 0.5, until the node next starts",
+        "Old projects, until their migration",
         Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
@@ -571,7 +571,7 @@ INVENTORY: Final = (
         meta=("captured-log/*",),
     ),
     Item(
-        "The digests of erased messages that release 0.5 captured",
+        "The marks of erased messages from old captures",
         Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,

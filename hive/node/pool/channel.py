@@ -14,6 +14,7 @@ from typing import Any, Final, TypeVar
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError, MalformedFrame, TransportError
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
@@ -182,9 +183,9 @@ class Channel:
         if len(self._queued.get(link, ())) > QUEUED_COUNT_MAX:
             links.close(peer)  # so that both ends know that messages were lost
             return None
-        for part, start in enumerate(range(0, len(body) or 1, PART_BYTES)):
-            end = start + PART_BYTES
-            frame = PoolFrame(request, is_reply, part, end >= len(body), body[start:end]).to_body()
+        parts = list(batched(body, PART_BYTES)) or [b""]
+        for number, part in enumerate(parts):
+            frame = PoolFrame(request, is_reply, number, number == len(parts) - 1, part).to_body()
             if link in self._queued:
                 self._queued[link].append(frame)
             elif peer in self._paused or _is_congested(link):

@@ -5,14 +5,13 @@ from __future__ import annotations
 import contextlib
 import json
 import sys
-from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final, TextIO
 
 from hive.addresses import Address, format_address
 from hive.node import clocks
 from hive.protocol import events
 from hive.protocol.limits.bounded import BoundedMap
-from hive.wire.clock import HOUR_US
+from hive.wire.clock import HOUR_US, iso_time
 from hive.wire.version import UPGRADE_HINT, Versions
 
 if TYPE_CHECKING:
@@ -42,7 +41,8 @@ class Log:
         """Writes one line, unless it is below the level or a repeat."""
         if _LEVELS[level] < self._level:
             return
-        second, microsecond = divmod(clocks.read().wall_us, 1_000_000)
+        now_ms = clocks.read().wall_us // 1_000
+        second = now_ms // 1_000
         key = ":".join([event, *(str(fields.get(name, "")) for name in _REPEAT_FIELDS)])
         if second != self._second:
             self._second, self._written = second, {}
@@ -50,7 +50,7 @@ class Log:
             self._repeated += 1
             return
         self._written[key] = None
-        time = f"{datetime.fromtimestamp(second, UTC):%Y-%m-%dT%H:%M:%S}.{microsecond // 1_000:03}Z"
+        time = iso_time(now_ms, "milliseconds")
         line = {"time": time, "node": self.node, "level": level, "event": event, **fields}
         line.setdefault("at", second)
         if self._repeated:

@@ -14,6 +14,7 @@ from typing import Final
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError
 from hive.node.concurrency.signal import Signal
 from hive.node.retirement.holdings import SurveyingHost
@@ -36,7 +37,7 @@ class MovedAgents:
 
     def taken_from(self, writer: bytes) -> set[bytes]:
         note = self._node.agents.table.note(_NOTE + writer.hex())
-        return {note[at : at + DIGEST_BYTES] for at in range(0, len(note), DIGEST_BYTES)}
+        return set(batched(note, DIGEST_BYTES))
 
     async def add(self, writer: bytes, agents: Iterable[bytes]) -> None:
         note = b"".join(sorted(self.taken_from(writer).union(agents)))

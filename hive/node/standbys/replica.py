@@ -9,6 +9,7 @@ from typing import Final, TypeAlias
 
 import trio
 
+from hive.batches import batched
 from hive.errors import HiveError, NotPermitted
 from hive.node.facades.all import Facades
 from hive.node.reporting.logs import Log
@@ -231,8 +232,8 @@ class RecordBundle:
 
 async def admit_all(admit: Admit, untrusted: Sequence[bytes]) -> None:
     """Submits records in groups, so that calls are served in between."""
-    for start in range(0, len(untrusted), RECORDS_PER_COMMIT):
-        await admit(untrusted[start : start + RECORDS_PER_COMMIT])
+    for batch in batched(untrusted, RECORDS_PER_COMMIT):
+        await admit(batch)
 
 
 def _total(checksums: Sequence[bytes]) -> bytes:

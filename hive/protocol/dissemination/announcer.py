@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from hive.batches import batched
 from hive.protocol.dissemination.edges import Link, Views
 from hive.protocol.dissemination.flow import FlowPorts
 from hive.protocol.dissemination.messages import DIGEST_COUNT_MAX, IHave
@@ -134,8 +135,7 @@ class Announcer:
         link.digests_of.clear()
         for namespace, ids in waiting.items():
             entries = list(ids.items())
-            for first in range(0, len(entries), DIGEST_COUNT_MAX):
-                page = entries[first : first + DIGEST_COUNT_MAX]
+            for page in batched(entries, DIGEST_COUNT_MAX):
                 run = b"".join(id for id, _ in page)
                 hops = bytes(hops for _, hops in page)
                 self._sender.counts.announced += len(page)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
+from hive.batches import batched
 from hive.lazy_dataclass import dataclass
 from hive.protocol import labels
 from hive.protocol.labels import FLOW_LABELS
@@ -174,4 +175,4 @@ VIEW_MESSAGES: Final[dict[str, type[ViewMessage]]] = {
 
 def ids_in(run: bytes) -> list[bytes]:
     """Splits concatenated ids, dropping an incomplete last one."""
-    return [run[at : at + ID_BYTES] for at in range(0, len(run) - ID_BYTES + 1, ID_BYTES)]
+    return [id for id in batched(run, ID_BYTES) if len(id) == ID_BYTES]

@@ -22,6 +22,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
+from hive.batches import batched
 from hive.protocol.dissemination.congestion import Congestion
 from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.flow import SILENCE_US, FlowPorts
@@ -229,5 +230,5 @@ class Pulls:
 
 
 def _pages(ids: Sequence[bytes]) -> Iterator[bytes]:
-    for first in range(0, len(ids), DIGEST_COUNT_MAX):
-        yield b"".join(ids[first : first + DIGEST_COUNT_MAX])
+    for batch in batched(ids, DIGEST_COUNT_MAX):
+        yield b"".join(batch)

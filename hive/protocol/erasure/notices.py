@@ -23,6 +23,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Annotated, Final
 
+from hive.batches import batched
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.expiry import replaced_by
@@ -79,8 +80,7 @@ class ErasureNotices(Component):
         ids = tuple(
             delta.id for delta in served if self._has_unscoped_forget(delta) or self._is_edit(delta)
         )
-        pages = range(0, len(ids), ID_COUNT_MAX)
-        return [AlreadyErased(ids[first : first + ID_COUNT_MAX]).to_body() for first in pages]
+        return [AlreadyErased(page).to_body() for page in batched(ids, ID_COUNT_MAX)]
 
     def _has_unscoped_forget(self, delta: Delta) -> bool:
         forgets = self.core.reader.forgets_of(delta.id)

@@ -10,11 +10,8 @@ def test_status_says_why_it_checks_no_writes_without_a_default_agent(laptop: Lap
     assert "this node has no valid default agent" in laptop.type("status").stdout
 
 
-def test_status_text_shows_each_abnormal_fact_and_reads_an_earlier_release(laptop: Laptop) -> None:
+def test_status_text_shows_each_abnormal_fact(laptop: Laptop) -> None:
     found = laptop.ask("status")
-    newer = ("writes", "erasure", "policy", "catch_up", "stalled", "shared_digest", "replication")
-    assert "laptop of home" in status_text({k: v for k, v in found.items() if k not in newer})
-
     found["node"]["address"] = "192.0.2.7:7440"  # behind a NAT, not the address that it binds
     found["freshness"] |= {"is_fresh": False, "age_ms": 50_000}
     found["writes"]["refused"] = [{"namespace": "commons", "reason": "stale", "detail": "a\nb"}]
