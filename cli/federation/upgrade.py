@@ -13,7 +13,7 @@ from ..common.session import Session
 
 @command("upgrade", example="hive upgrade")
 @click.argument("charters", type=OLD_FILE, nargs=-1)
-@click.option("--dry-run", is_flag=True, help="Do not fail if the switch is still pending.")
+@click.option("--dry-run", is_flag=True, help="Do not write --output.")
 @click.option("--without", metavar="NODE", multiple=True, expose_value=False, help="Not needed.")
 @click.option(
     "--wait",
@@ -52,8 +52,5 @@ def upgrade(
         write_charter(session, output, upgrade_charter(session, charters, directories))
         return
     with session.online_client() as client:
-        found = client.call("upgrade", wait_s=wait_s, dry_run=dry_run)
-    if found["upgraded"]:
-        session.emit(found, f"The federation uses the formats of protocol {found['protocol']}.")
-    else:
-        session.emit(found, f"The governance log has not switched: {found['waiting_for']}.")
+        found = client.call("upgrade", wait_s=wait_s)
+    session.emit(found, f"The federation uses the formats of protocol {found['protocol']}.")

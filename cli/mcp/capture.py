@@ -119,12 +119,14 @@ def _messages(session: Session, transcript: Path) -> list[dict[str, Any]]:
         raise
     if count := document.left_out_count:
         session.say(f"warning: lines of {transcript} that could not be read: {count}")
-    items = [item.as_argument() for item in document.items if item.kind == MESSAGE_KIND]
+    messages = [item for item in document.items if item.kind == MESSAGE_KIND]
+    items = [message.as_argument() for message in messages]
     if copied_ms := _fork_time_ms(transcript):
-        for item in items:
-            if item.get("created_at_ms", 0) - copied_ms >= FORK_PAUSE_MS:
+        for message, item in zip(messages, items, strict=True):
+            if message.created_at_ms - copied_ms >= FORK_PAUSE_MS:
                 break
-            copied_ms = item.pop("created_at_ms", copied_ms)
+            copied_ms = message.created_at_ms or copied_ms
+            item.pop("created_at_ms", None)
     # The node checks this too, but the pieces of one message may fall into two batches.
     return without_credentials(items)
 

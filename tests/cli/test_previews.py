@@ -41,6 +41,7 @@ org forget bell => no organisation named 'bell'
 retire desk => its nodes are
 repair --from . => contains no backup
 repair =>
+upgrade =>
 init --move => a federation of its own
 join nonsense --move => cannot be read
 mcp install cursor --approve => omit --approve
@@ -119,8 +120,8 @@ def test_the_dry_run_of_a_move_checks_the_invite_and_the_address(ann, tmp_path, 
     invites = [ann.ask("invite", name, *flags)["invite"] for name, flags in INVITED.items()]
     with socket.create_server(("127.0.0.1", 0)) as other:
         taken = f"127.0.0.1:{other.getsockname()[1]}"
-        warned = bob.type("join", invites[0], "--move", "--listen", taken, "--dry-run")
-    assert (warned.exit_code, "needs another --listen" in warned.stderr) == (0, True)
+        refused = bob.type("join", invites[0], "--move", "--listen", taken, "--dry-run")
+    assert (refused.exit_code, "cannot listen" in refused.stderr) == (2, True)
     with monkeypatch.context() as patch:
         for module in ("issuer.enrolment", "orgs.joining"):
             patch.setattr(f"hive.node.{module}.require_unexpired", two_days_later)

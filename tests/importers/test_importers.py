@@ -151,8 +151,8 @@ def test_ai_memory_links_and_later_exports(space):
 
 def test_a_jsonl_export_imports_again(space):
     full = {"text": " é\u2028\n", "source": "s", "tags": ["a,b"], "title": "T", "kind": "k"}
-    full |= {"priority": 3, "confidence": 0.0, "metadata": {"a": [1]}, "created_at_ms": 1_234}
-    full |= {"valid_from_ms": 5, "valid_until_ms": 1_714_521_600_001}
+    full |= {"priority": 3, "confidence": 0.0, "metadata": {"a": [1]}, "created_at_ms": "1970-02"}
+    full |= {"valid_from_ms": "1970-01-01T00:00:00.005Z", "valid_until_ms": 1_714_521_600_001}
     space.client.remember_many([full, {"text": "plain"}], namespace=space.name)
     run(space.home, "export", "-n", space.name, "-o", "all.jsonl")
     assert space.load("all.jsonl")["imported"] == 0

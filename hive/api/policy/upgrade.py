@@ -108,11 +108,11 @@ async def upgrade(
     charter: Annotated[Encoded, "Not needed."] = "",
     without: Annotated[Sequence[str], "Not needed."] = (),
     wait_s: _Wait = WAIT_S,
-    dry_run: Annotated[bool, "Do not fail if the switch is still pending."] = False,
+    dry_run: Annotated[bool, "Not needed."] = False,
 ) -> UpgradeStatus:
     """Like `upgrade_status`, but fail unless the federation is on the current formats."""
     status = await upgrade_status(call, wait_s)
-    if not (status["upgraded"] or dry_run):
+    if not status["upgraded"]:
         problem = f"the governance log has not switched its formats: {status['waiting_for']}"
         raise StateError(problem, hint=SWITCH_HINT)
     return status

@@ -210,7 +210,7 @@ def test_a_request_in_commons_reveals_nothing_to_an_organisation_without_the_dat
             (sent,) = (await acme.call("subject_erase", term=NAME))["requests"]
             await until(lambda: corp.node.store.heads("commons/subject-requests"), "corp has it")
             assert not traces(homes[2])
-            (message,) = (await corp.call("list", prefix="commons"))["memories"]
+            (message,) = (await corp.call("list", prefix="commons/subject-requests"))["memories"]
             record = base64.b64decode(message["metadata"]["record"])
             for secret in (b"uandt", b"bell/crm", bytes.fromhex(id)[:8]):
                 assert secret not in record + json.dumps(message).encode()

@@ -36,7 +36,7 @@ def test_doctor_names_the_voters_that_the_switch_waits_for(in_world):
         with pytest.raises(StateError, match="not connected to these voters"):
             await world.call("acme-1", "upgrade", wait_s=1)
         shown = await type_command(world, "acme-1", "hive upgrade --dry-run --wait 1")
-        assert (shown.exit_code, "acme-2" in shown.stdout) == (0, True)
+        assert (shown.exit_code, "acme-2" in shown.stderr) == (1, True)
 
         await world.restart("acme-2")
         assert (await world.call("acme-1", "upgrade", wait_s=60))["upgraded"]
