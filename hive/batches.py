@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterable, Iterator
 from typing import Protocol, Self, TypeVar
 
@@ -24,7 +23,7 @@ def batched(values: S, count: int) -> Iterator[S]:
 
 
 def batched_by_size(
-    values: Iterable[T], size_of: Callable[[T], int], size_max: int, count_max: int = sys.maxsize
+    values: Iterable[T], size_of: Callable[[T], int], size_max: int, count_max: int | None = None
 ) -> Iterator[list[T]]:
     """Batches whose sizes add up to at most `size_max`. A larger value gets its own batch."""
     batch: list[T] = []
