@@ -1,7 +1,8 @@
 """Adds stored entries to a source whose history lacks them, so that they are not doubled.
 
-They come from a killed import, from a release before 0.9, from imports after a restored backup, or,
-for links, from another source or from the agent itself. `text_adoption` does the same for memories.
+They come from a killed import, from an import that kept no history, from imports after a restored
+backup, or, for links, from another source or from the agent itself. `text_adoption` does the same
+for memories.
 """
 
 from __future__ import annotations
@@ -207,8 +208,8 @@ class Adoption:
     def adopt_links(self, source: Source, name: str, rows: Sequence[Row]) -> bool:
         """Looks for the links that would be written. Returns whether it found any.
 
-        Earlier releases kept no history of links. A file counts as imported by one of them if the
-        agent has written half of its links in batches. Other equal links are the agent's own.
+        `taken.marks` has no history of links. A file counts as imported without one if the agent
+        has written half of its links in batches. Other equal links are the agent's own.
         """
         subjects = sorted({_fact(row).subject for row in rows})
         identities = {row.identity for row in rows}
@@ -265,7 +266,7 @@ class Adoption:
     def _erased_without_history(
         self, rows: Sequence[Row], found: Sequence[StoredLink]
     ) -> list[Row]:
-        """The rows that an earlier release has imported, and that were erased since.
+        """The rows that were imported without a history, and that were erased since.
 
         Only gaps in the agent's log remain of them. The log has the order of the file, so a missing
         row counts as erased if it lies at a gap, or if as many rows are missing as the log lacks.

@@ -33,7 +33,7 @@ def has_unlisted_texts(versions: StoredVersions, adoption: Adoption, new: Sequen
 
 
 class TextAdoption:
-    """`is_reserved` tells the memories that an earlier release imported, perhaps of other files."""
+    """`is_reserved` tells the memories that only `taken.marks` records, perhaps of other files."""
 
     def __init__(
         self,

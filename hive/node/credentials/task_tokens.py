@@ -2,7 +2,7 @@
 
 A token is its claims, signed with the key of the node that made it. It works on that node and on
 its full standbys, which need no common secret for that. It never outlives the credential that
-created it. Releases up to 0.8 encrypted the claims instead, for one node.
+created it. A token of version 1 is instead its claims, encrypted for one node.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ class TaskTokens:
 
     def _verify(self, untrusted: bytes) -> tuple[TaskClaims, bytes]:
         nonce = untrusted[:NONCE_BYTES]
-        if body := open_secret(self._released_key, nonce, untrusted[NONCE_BYTES:]):
+        if body := open_secret(self._version_1_key, nonce, untrusted[NONCE_BYTES:]):
             return TaskClaims(*json.loads(body)), self._own.key.octets
         signer = untrusted[:_KEY_BYTES]
         signature = untrusted[_KEY_BYTES : _KEY_BYTES + SIGNATURE_BYTES]
@@ -102,7 +102,7 @@ class TaskTokens:
         return claims, signer
 
     @cached_property
-    def _released_key(self) -> bytes:
+    def _version_1_key(self) -> bytes:
         return digest("hive/task-token/1", software_key(self._keyring.signer(NODE)).seed)
 
     def require_signer(self, signer: bytes, expires_at_ms: int) -> None:

@@ -16,7 +16,7 @@ class Identity(NamedTuple):
 
     origin: str = ""
     current_origin: str = ""
-    """By this release's rules; empty until it is next used. `origin` stays for nodes of 0.6."""
+    """Set when the entry is next used, because `origin` may be a former digest."""
     aliases: tuple[str, ...] = ()
     """The `key` of each repository that the person has declared to be this project."""
     path: str = ""

@@ -1,8 +1,8 @@
 """The table that says which project a repository is.
 
 A new project's name is derived from its origin, and so is the same on every machine. Plain names
-such as `shop` are from earlier releases. Entries hold namespace names and digests, but no path or
-URL.
+such as `shop` come only from stored entries. Entries hold namespace names and digests, but no path
+or URL.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class ProjectEntry(NamedTuple):
 
     @property
     def announcements(self) -> list[ProjectEntry]:
-        """One for each alias, so that a stop also reaches every clone on a node of release 0.7."""
+        """One for each alias, so that a stop also reaches a node that knows only that alias."""
         aliases = self.identity.aliases if self.identity.origin else ()
         others = (Identity(key, key, aliases) for key in aliases if key != self.identity.key)
         return [

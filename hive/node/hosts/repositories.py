@@ -63,7 +63,7 @@ class Repository(NamedTuple):
         return {name: value for name, value in self._asdict().items() if value}
 
     def has_origin(self, digest: str) -> bool:
-        """Whether this release or 0.6 gives its origin this digest."""
+        """Whether this is the digest of its origin, or a former one."""
         return digest in (self.origin, *self.former_origins)
 
     @property

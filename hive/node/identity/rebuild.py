@@ -111,7 +111,7 @@ class Rebuilder:
         complete_template(self._home, settings)
 
     def _default_agent(self) -> str:
-        """The one that the key backup marks. A backup of release 0.12 marks none.
+        """The one that the key backup marks. A backup may mark none.
 
         Then it is the only agent, or the one that `hive init` creates. Otherwise it stays unset.
         """

@@ -59,7 +59,7 @@ NO_REQUESTS: Final = PutMeta(META, encode(()))
 """Clears the ledger of a restored store, which cannot know what was decided after the backup."""
 ENTRY_COUNT_MAX: Final = 128
 _CANCELLED_MS: Final = 0
-"""The expiry that marks a cancelled invite. Releases up to 0.5 report it as expired."""
+"""The expiry that marks a cancelled invite."""
 _STORED: Final = Array(Fields((Octets(0, REQUEST_BYTES_MAX),) * 2), ENTRY_COUNT_MAX)
 
 

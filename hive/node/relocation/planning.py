@@ -291,7 +291,7 @@ def _stays_in_regions(node: Finding, layout: Layout, source: str, destination: s
 
 
 def unlinked_copies(entries: Iterable[Held], layout: Layout) -> Iterator[list[bytes]]:
-    """The groups of versions that release 0.6 copied: it kept their text, source and date."""
+    """Groups each version with its unlinked copies, which have its text, source and date."""
     groups: dict[tuple[object, ...], list[Held]] = {}
     for held in entries:
         header = held.delta.header

@@ -1,8 +1,8 @@
 """Tells neighbours that this node has not finished its first catch-up.
 
 Two new nodes have equal, empty replicas. Without this notice, each would conclude from the other
-that it has nothing to fetch, and so would two restored nodes. A node that never sends it, as in
-releases up to 0.5, counts as complete.
+that it has nothing to fetch, and so would two restored nodes. A node that has not sent it counts as
+complete.
 """
 
 from __future__ import annotations

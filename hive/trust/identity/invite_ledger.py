@@ -2,7 +2,7 @@
 
 The ledger is stored as a list of `LedgerEntry`. A single-use invite is one entry. An invite that is
 reusable or cancelled is an entry that holds `InviteTerms`, and one entry with an `InviteUse` for
-each use. Releases up to 0.5 skip those entries, so after a rollback they refuse such an invite.
+each use.
 """
 
 from __future__ import annotations
