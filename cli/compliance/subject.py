@@ -311,6 +311,8 @@ def certificate(session: Session, case: str, output: Path) -> None:
     scope = f"{entries(len(issued['entries']))} on {counted(len(issued['nodes']), 'node')}"
     summary = unbroken(f"Wrote {state} certificate for {scope} to {output}.")
     session.emit(result, "\n".join([summary, *coverage_gaps(result)]))
+    for kept in {node["headers_keep"] for node in issued["nodes"].values()}:
+        session.say(kept)
     for org in issued["former_members"]:
         session.say(f"Not covered: {quoted(org)} is no longer a member, and signs no receipt.")
     if not issued["is_complete"]:
@@ -324,3 +326,7 @@ def certificate(session: Session, case: str, output: Path) -> None:
         if not session.is_node_running():
             session.say("Run `hive up` so that other nodes can be asked.")
         click.get_current_context().exit(FAILED)
+
+
+for _each in (find, export, erase, requests, decline, cases, certificate):
+    subject.add_command(_each)

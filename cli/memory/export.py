@@ -29,7 +29,12 @@ if TYPE_CHECKING:
     "-n",
     "--namespace",
     type=NAMESPACE,
-    help="Export this namespace, excluding its child namespaces.",
+    help="Export this namespace.",
+)
+@click.option(
+    "--children/--no-children",
+    default=None,
+    help="Whether to export its child namespaces too. If it has any, you must choose.",
 )
 @click.option("--lineage", type=DELTA_ID, help="Export this id and everything that informed it.")
 @click.option("-o", "--output", type=NEW_FILE, required=True, help="The file to write.")
@@ -51,6 +56,7 @@ def export(
     output: Path,
     format: str | None = None,
     originals: bool = False,
+    children: bool | None = None,
 ) -> None:
     """Export memories as a signed bundle for `hive verify`, or as plain JSON Lines.
 
@@ -63,6 +69,8 @@ def export(
     An export is made with the operator's rights: a policy's read rules, which bind agents, do not
     limit it. For what one agent can read, use `hive list --agent NAME --json`.
     """
+    if children is not None and not namespace:
+        raise click.UsageError("--children and --no-children need --namespace")
     if originals:
         refuse_flags("with --originals", "--namespace", "--lineage", "--format")
         _export_originals(session, ids, output)
@@ -70,7 +78,7 @@ def export(
     if format == "jsonl" or (not format and output.suffix.lower() in (".jsonl", ".ndjson")):
         if lineage or (ids and namespace):
             raise click.UsageError("JSON Lines takes either ids or --namespace, and no --lineage")
-        _export_lines(session, ids, namespace, output)
+        _export_lines(session, ids, namespace, children, output)
         return
     if bool(ids or namespace) == bool(lineage):
         raise click.UsageError("specify ids or --namespace, or else --lineage")
@@ -78,7 +86,7 @@ def export(
         if lineage:
             parts = iter([client.call("lineage_bundle", id=lineage)])
         else:
-            parts = _parts(client, list(ids), namespace)
+            parts = _parts(client, list(ids), namespace, children)
         first = next(parts)
         if first.get("next") and str(output) == "-":
             raise DeltaTooLarge(
@@ -106,7 +114,7 @@ def export(
             f"The lineage is incomplete and will not verify: this node lacks the content of "
             f"{len(unavailable):,} of its items, starting with {unavailable[0][:12]}."
         )
-    _say_scope(session, namespace, below, bound)
+    _say_regions(session, bound)
     if damaged := sum(part["damaged"] for part in made):
         session.say(f"Skipped {damaged} memories that are corrupted on disk. See `hive doctor`.")
 
@@ -125,12 +133,12 @@ def _export_originals(session: Session, ids: Sequence[str], output: Path) -> Non
 
 
 def _export_lines(
-    session: Session, ids: Sequence[str], namespace: str | None, output: Path
+    session: Session, ids: Sequence[str], namespace: str | None, children: bool | None, output: Path
 ) -> None:
     from hive.importers.exporting import export_lines
 
     with session.client() as client:
-        lines, below, bound, warnings = export_lines(client, ids, namespace)
+        lines, below, bound, warnings = export_lines(client, ids, namespace, children)
     session.warn({"warnings": warnings})
     if not lines:
         session.say_nothing_found()
@@ -143,7 +151,7 @@ def _export_lines(
         {**made, "below": below, "residency": bound} | ({"warnings": warnings} if warnings else {}),
         _summary([made]),
     )
-    _say_scope(session, namespace, below, bound)
+    _say_regions(session, bound)
 
 
 def _summary(
@@ -154,26 +162,21 @@ def _summary(
     return f"Exported {what} to {files} ({sum(part['bytes'] for part in parts):,} bytes)."
 
 
-def _say_scope(
-    session: Session, namespace: str | None, below: Sequence[str], bound: Mapping[str, list[str]]
-) -> None:
-    if below:
-        shown = first_few(below)
-        session.say(
-            f"Namespaces under {namespace} are not included; export them separately: {shown}"
-        )
+def _say_regions(session: Session, bound: Mapping[str, list[str]]) -> None:
     for name, regions in bound.items():
         session.say(
             f"The exported memories from {name} may be stored only in {' and '.join(regions)}."
         )
 
 
-def _parts(client: Client, ids: list[str], namespace: str | None) -> Iterator[dict[str, Any]]:
+def _parts(
+    client: Client, ids: list[str], namespace: str | None, children: bool | None
+) -> Iterator[dict[str, Any]]:
     """Yields the bundles of an export."""
-    made = client.call("bundle", ids=ids, namespace=namespace)
+    made = client.call("bundle", ids=ids, namespace=namespace, children=children)
     yield made
     while place := made.get("next"):
-        made = client.call("bundle", namespace=namespace, place=place)
+        made = client.call("bundle", namespace=namespace, children=children, place=place)
         yield made
 
 

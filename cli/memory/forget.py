@@ -45,9 +45,10 @@ UNCONFIRMED = {
 @filter_options
 @click.option("--contains", help="Only memories with this in their text or title, in any case.")
 @click.option(
-    "--links",
-    is_flag=True,
-    help="Also forget the links and entities of this namespace, source, author or time.",
+    "--links/--no-links",
+    default=None,
+    help="Whether to forget the links and entities of this namespace, source, author or time too. "
+    "If --namespace has any, you must choose.",
 )
 @click.option("-y", "--yes", is_flag=True, help="Forget by filter without asking.")
 @click.option("--status", is_flag=True, help="List which holders have erased one forgotten id.")
@@ -61,6 +62,7 @@ def forget(
     yes: bool,
     status: bool = False,
     check_locally: bool = False,
+    links: bool | None = None,
     queue: bool | None = None,
     **filters: Any,
 ) -> None:
@@ -78,13 +80,13 @@ def forget(
     backups and exports still contain it.
     """
     if status:
-        if len(ids) != 1 or given(filters) or agent or reason or dry_run or yes:
+        if len(ids) != 1 or given(filters) or agent or reason or dry_run or yes or links:
             raise click.UsageError("--status takes one id and no other forget option")
         _show_status(session, ids[0])
         return
     label = checked_label(reason, "the reason", SOURCE_BYTES_MAX)
     call = ForgetCalls(session, {"agent": agent, "reason": label, **given({"queue": queue})})
-    filters = given(filters)
+    filters = given(filters) | ({} if links is None else {"links": links})
     if filters.keys() == {"links"}:
         raise click.UsageError("--links needs a filter such as --source or --since, and no ids")
     if bool(ids) == bool(filters):
@@ -105,7 +107,7 @@ def forget(
     else:
         done = _forget_matching(call, filters, dry_run=dry_run or not yes)
         while yes and not dry_run and done["more"]:
-            rest = _forget_matching(call, filters)
+            rest = _forget_matching(call, {"links": False} | filters)  # the first call has checked
             done = _joined(done, rest)
             if not _ids_in(rest):
                 break

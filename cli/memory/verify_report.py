@@ -93,6 +93,7 @@ def _erasure_rows(report: _Report) -> _Rows:
     for request in report["requests"]:
         yield "Request", f"to {request['to_org']}: {request['state']}"
     yield "Former members", joined(report["former_members"])
+    yield "Not erased", report["headers_keep"]
 
 
 def _described(subject: str, report: _Report, rows: list[tuple[str, object]]) -> str:

@@ -25,8 +25,9 @@ from hive.memory.proofs.bundle import (
     parse_bundle_untrusted,
     write_bundle,
 )
+from hive.node.erasure.erased_scopes import has_content
 from hive.node.node import Node
-from hive.node.presentation.views import View, is_damaged
+from hive.node.presentation.views import View, is_damaged, log_of
 from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId
 
@@ -50,25 +51,26 @@ class Part:
     forgets: tuple[Held, ...] = ()
 
 
-def part_of(reader: StoreReader, namespace: str, place: str = "") -> Part:
-    """What fits into one bundle from a place on; "" is the beginning.
+def part_of(reader: StoreReader, namespaces: Sequence[str], place: str = "") -> Part:
+    """What fits into one bundle from a place on; "" is the beginning. `namespaces` are sorted.
 
     Raises `ConfigError` for what is no place.
     """
-    chain, first = _parsed(place)
+    start, first = _parsed(place)
     found: list[Held] = []
     forgets: list[Held] = []
     bytes_count = damaged_count = 0
-    for head in (head for head in reader.heads(namespace) if head.chain >= chain):
-        if is_read_log(head):  # `hive audit log` exports these
+    for head in (head for name in namespaces for head in reader.heads(name)):
+        log = head.namespace, head.chain
+        if log < start or is_read_log(head):  # `hive audit log` exports read logs
             continue
-        for at in range(first if head.chain == chain else 1, head.sequence + 1, PAGE_COUNT):
+        for at in range(first if log == start else 1, head.sequence + 1, PAGE_COUNT):
             page, skipped_count = _intact_page(reader, head, at)
             beside = forgets_of(reader, page)
             bytes_count += sum(len(held.delta.to_bytes()) for held in (*page, *beside))
             count = sum(map(len, (found, forgets, page, beside)))
             if count > DELTA_COUNT_MAX or bytes_count > BYTES_MAX:
-                place = f"{head.chain.hex()}:{at}"
+                place = f"{head.namespace}/{head.chain.hex()}:{at}"
                 return Part(tuple(found), place, damaged_count, tuple(forgets))
             found += page
             forgets += beside
@@ -106,10 +108,12 @@ def forgets_of(reader: StoreReader, named: Sequence[Held]) -> list[Held]:
     return list(found.values())
 
 
-def _parsed(place: str) -> tuple[bytes, int]:
-    chain, _, first = place.partition(":")
+def _parsed(place: str) -> tuple[tuple[str, bytes], int]:
+    """A namespace with one of its logs, and a position in that."""
+    namespace, _, rest = place.rpartition("/")
+    chain, _, first = rest.partition(":")
     try:
-        return bytes.fromhex(chain), max(1, int(first or 1))
+        return (namespace, bytes.fromhex(chain)), max(1, int(first or 1))
     except ValueError:
         raise ConfigError(
             f"{place!r} is not a valid cursor", hint="pass the `next` value from the previous part"
@@ -119,26 +123,27 @@ def _parsed(place: str) -> tuple[bytes, int]:
 async def export(
     node: Node,
     named: Sequence[Held],
-    namespace: str | None,
+    namespaces: Sequence[str],
     place: str,
     quote: Callable[[Held], Delta] | None = None,
+    below: Sequence[str] = (),
 ) -> View:
-    """A bundle of the deltas named and of a part of a namespace, and where its next part begins.
+    """A bundle of the deltas named and of a part of some namespaces, and where the next begins.
 
+    `below` are the child namespaces that the caller has chosen to leave out.
     What takes time is done beside the event loop. An operation passes its `call.quote`, so that the
     read gate checks the bundle's entries.
     """
     quote = quote or (lambda held: node.retention.as_of_now(held).delta)
     part = Part((), "", 0)
-    if namespace is not None:
-        read = partial(part_of, node.store, namespace, place)
+    if namespaces:
+        read = partial(part_of, node.store, sorted(namespaces), place)
         part = await trio.to_thread.run_sync(read)
     checked = zip(named, await paced_map(lambda held: is_damaged(held.delta), named), strict=True)
     damaged = {held.delta.id: held.delta.header.namespace for held, is_bad in checked if is_bad}
-    damaged_count = part.damaged_count + sum(name != namespace for name in damaged.values())
+    damaged_count = part.damaged_count + sum(name not in namespaces for name in damaged.values())
     named = [held for held in named if held.delta.id not in damaged]
     once = {each.delta.id: each for each in (*named, *part.held)}
-    below = _below(node.store, namespace)
     if damaged_count and not once:
         raise StateError("nothing to export: the entries are damaged", hint=DAMAGED_HINT)
     if not once:
@@ -156,7 +161,7 @@ async def export(
         "count": len(once),
         "damaged": damaged_count,
         "next": part.following,
-        "below": below,
+        "below": list(below),
         "residency": {
             held.delta.header.namespace: list(held.delta.header.residency)
             for held in whole
@@ -165,12 +170,16 @@ async def export(
     }
 
 
-def _below(reader: StoreReader, namespace: str | None) -> list[str]:
-    """The namespaces below one: they may be meant for others, and are exported by their names."""
-    if namespace is None:
-        return []
-    names = reader.namespaces(namespace, namespace) if namespace else ()
-    return [n for n in names if not (has_own_records(n) or has_only_requests(reader, n))]
+def children_of(reader: StoreReader, namespace: str) -> list[str]:
+    """The namespaces below one in which a forget would erase something."""
+
+    def has_data(name: str) -> bool:
+        if has_own_records(name) or has_only_requests(reader, name):
+            return False
+        heads = (head for head in reader.heads(name) if not is_read_log(head))
+        return any(has_content(held) for head in heads for held in log_of(reader, head))
+
+    return list(filter(has_data, reader.namespaces(namespace, namespace)))
 
 
 async def _bundle(node: Node, deltas: Sequence[Delta]) -> bytes:

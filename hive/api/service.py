@@ -105,7 +105,7 @@ class Api:
                 from hive.api.late_writes import LateWrites
 
                 node.nursery.start_soon(LateWrites(node, self.call).run)
-                node.nursery.start_soon(LateEdits(node, self.call).run)
+                node.nursery.start_soon(LateEdits(node, node.api_state, self.call).run)
         self._shared: SharedState = node.api_state
         self.router: Router | None = None
         if node.pool:

@@ -190,4 +190,4 @@ class ForgetMatchingOptions(ForgetOptions, Filters, total=False):
 
     prefix: str
     contains: str
-    links: bool
+    links: bool | None

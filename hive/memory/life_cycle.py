@@ -14,6 +14,9 @@ rule that also decides whether they can be sent.
 Replacement is read from headers, which outlive their bodies. That is why erasing a version never
 makes an earlier one current again.
 
+A forget names the versions that its node knew. An edit that keeps a forgotten text is forgotten by
+`resolve`. Any other concurrent update is among the `late_edits`, which need a second forget.
+
 In a coordinated namespace an orderer decides which write wins (`hive.node.coordination`). Between
 steps 2 and 3, `without_uncommitted` takes back the effects of the versions that it did not commit.
 A committed version whose key it has since replaced or removed is *displaced*. That is still its
@@ -388,6 +391,26 @@ def edits_of_forgotten(family: Iterable[Version], ids: Container[bytes]) -> list
     """The other versions of a family whose text a forget of these ids also covers."""
     marked = (x._replace(body=BodyState.FORGOTTEN) if x.id in ids else x for x in family)
     return [version.id for version in resolve(marked) if version.has_body and version.is_forgotten]
+
+
+def late_edits(family: Iterable[Version], is_ended: Callable[[Version], bool]) -> list[DeltaId]:
+    """The stored updates that a forget did not know, but that build on a version which it erased.
+
+    `is_ended` says whether a forgotten version's forget was meant to end the memory. A write under
+    a key is a value in its own right, so it survives. A relocated copy is no update: it goes when
+    its original does.
+    """
+    versions = sorted(family)
+    ended = (each for each in versions if each.is_forgotten and is_ended(each))
+    reached = {id for each in ended for id in (each.id, *each.origins)}
+    late = []
+    for each in versions if reached else ():
+        builds_on_forgotten = bool(each.replaces) and each.replaces[0] in reached
+        if builds_on_forgotten and not (each.key_digest or each.is_relocated):
+            reached.update((each.id, *each.origins))
+            if each.has_body and not (each.is_forgotten or each.is_cut_off):
+                late.append(each.id)
+    return late
 
 
 def with_hidden(versions: Iterable[Version], hidden: frozenset[bytes]) -> Iterable[Version]:

@@ -267,7 +267,7 @@ class Relocated:
     def to_erase(self) -> list[Placed]:
         """The stored versions that an erasure in another namespace ends.
 
-        As within a namespace, a later text survives a forget that did not know it.
+        A later text that the forget did not know is left to `life_cycle.late_edits`.
         """
         last_forgotten = {
             namespace: version.hlc

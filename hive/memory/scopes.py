@@ -17,6 +17,8 @@ import re
 from typing import Final
 
 SEGMENT_LENGTH_MAX: Final = 64
+RESERVED_IDS: Final = ("conversations", "subject-requests")
+"""These are the segments of hive's own namespaces, so they name no user's scope."""
 
 _PLAIN: Final = re.compile(r"[a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?")
 _TO_ESCAPE: Final = re.compile(rb"[^a-z0-9.-]|[.-]\Z")

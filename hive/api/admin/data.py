@@ -19,6 +19,7 @@ from hive.api.cut_off.recovering import may_import
 from hive.batches import batched_by_size
 from hive.errors import ConfigError, HiveError, StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
+from hive.memory.namespaces import unchosen_children
 from hive.node.hosts.aliases import real_namespace
 from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources import key_backups
@@ -39,15 +40,25 @@ async def bundle(
     ids: Sequence[Id] = (),
     namespace: str | None = None,
     place: Annotated[str, "The `next` of the previous part of a large namespace."] = "",
+    children: Annotated[
+        bool | None, "Also export the child namespaces. If there are any, you must choose."
+    ] = None,
 ) -> View:
     """Export some deltas, or a namespace, as an evidence bundle that verifies offline."""
     wanted = None if namespace is None else call.namespace(real_namespace(call.node, namespace))
     named = await paced_map(call.find, ids)
     for held in named:
         call.disclose(held.delta.header.namespace, [held.delta.id])
-    if wanted is not None:
-        call.disclose(wanted, is_whole=True)
-    return await exports.export(call.node, named, wanted, place, call.quote)
+    namespaces, below = [wanted] if wanted else [], list[str]()
+    if wanted:
+        below = await trio.to_thread.run_sync(exports.children_of, call.node.store, wanted)
+        if below and children is None:
+            raise unchosen_children(wanted, below)
+    if children:
+        namespaces, below = [*namespaces, *below], []
+    for name in namespaces:
+        call.disclose(name, is_whole=True)
+    return await exports.export(call.node, named, namespaces, place, call.quote, below)
 
 
 @operation(cost=Cost.ANSWER)

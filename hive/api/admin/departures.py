@@ -189,7 +189,7 @@ async def _await_replication(node: Node, wait_s: int) -> list[str]:
     while True:
         behind = [
             row["namespace"]
-            for row in await replication_status(node.driver)
+            for row in await replication_status(node.driver, with_erased=True)
             if row["at_risk"] and len(node.access.holders.of(row["namespace"])) > 1
         ]
         if not behind:

@@ -67,7 +67,11 @@ async def status(call: Call) -> View:
     await await_first_lease(call.node)
     call.warnings += key_backups.signing_warnings(call.node)
     rows = await replication_status(call.node.driver)
-    return {**reports.status(call.node, held), "shared_digest": shared.hex(), "replication": rows}
+    report = reports.status(call.node, held)
+    report["store"]["namespaces"] = await call.node.driver.erased_scopes.visible(
+        report["store"]["namespaces"]
+    )
+    return {**report, "shared_digest": shared.hex(), "replication": rows}
 
 
 @operation(read_only=True, cost=Cost.STORE)

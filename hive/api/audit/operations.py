@@ -34,6 +34,7 @@ from hive.memory.proofs.bundle import (
     write_bundle,
 )
 from hive.memory.reissue import first_signed_ms, origins_of
+from hive.node.erasure.erased_scopes import shown_name
 from hive.node.home import NODE
 from hive.node.trust import signing
 from hive.policy.table import overlaps
@@ -309,7 +310,7 @@ def _view(call: Call, found: Found) -> ReadEntry:
         "at_ms": read.at_ms,
         "outcome": _outcome(read),
         "operation": read.operation,
-        "namespace": read.namespace,
+        "namespace": shown_name(call.node.store, read.namespace),
         "ids": [id.hex() for id in read.ids],
         "whole": read.is_whole,
         "operator": read.is_operator,

@@ -38,6 +38,7 @@ from hive.memory.deltas.audit import Read
 from hive.memory.namespaces import is_namespace
 from hive.memory.stored_text import INDEX, Stored, TextSource, parts_of, sources_in
 from hive.node import clocks
+from hive.node.erasure.erased_scopes import ERASED
 from hive.node.hosts.aliases import real_namespace
 from hive.node.memories.admission import is_denial
 from hive.node.node import Node
@@ -215,7 +216,7 @@ def _listed(call: Call, objects: Sequence[Mapping[str, Any]]) -> Iterator[tuple[
         id, namespace = item.get("id"), item.get("namespace")
         if not (isinstance(id, str) and _ID.fullmatch(id)):
             continue
-        if isinstance(namespace, str):
+        if isinstance(namespace, str) and not namespace.endswith(f"/{ERASED}"):
             yield namespace, bytes.fromhex(id)
         elif header := call.node.history.header_of(DeltaId(bytes.fromhex(id))):
             yield header.namespace, bytes.fromhex(id)

@@ -8,6 +8,7 @@ from typing import Any, Final
 from hive.api.calls.call import Call
 from hive.api.calls.spelling import likely_namespace
 from hive.memory.namespaces import is_namespace
+from hive.node.erasure.erased_scopes import shown_name
 from hive.trust.records import OrgRecord
 
 SEARCHED_COUNT_MAX: Final = 256
@@ -30,7 +31,7 @@ def namespace_warnings(call: Call, prefix: object, result: Mapping[str, Any]) ->
     longer = {
         name[: at + len(inner) - 1]
         for name in call.namespaces("", SEARCHED_COUNT_MAX)
-        if (at := f"{name}/".find(inner)) >= 0
+        if (at := f"{name}/".find(inner)) >= 0 and shown_name(call.node.store, name) == name
     }
     names = sorted(longer, key=lambda name: (len(name), name))[:SUGGESTION_COUNT]
     is_count = prefix.isdigit()  # as in `hive log -n 5`

@@ -34,6 +34,11 @@ ONLY_ON_RETIRED: Final = "only_on_retired_node"
 """The state of a pending write that no remaining node has held."""
 SCOPE_GAP: Final = "not_searched:"
 """Begins the state of an entry that stands for a prefix. Verifiers would refuse a new key."""
+HEADERS_KEEP: Final = (
+    "Signed headers keep each erased entry's author, time and namespace, which includes any scope "
+    "id. They stay in every holder's store and backups."
+)
+"""Each of `nodes` has it as `headers_keep`, because verifiers would refuse a new key above."""
 LABEL: Final = "erasure-certificate"
 PROBLEM_COUNT_MAX: Final = 20
 _HINT: Final = "get the file again from `hive subject certificate` or `hive forget --status --json`"
@@ -265,4 +270,5 @@ def _summary(certificate: Certificate, issuer: Chain, trust: TrustState) -> dict
         "former_members": certificate["former_members"],
         "retired_nodes": certificate.get("retired_nodes", []),
         "outstanding": outstanding(certificate),
+        "headers_keep": HEADERS_KEEP,
     }

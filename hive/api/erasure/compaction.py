@@ -24,6 +24,7 @@ from hive.api.relocated import all_copies
 from hive.errors import CustodyUnavailable, StateError
 from hive.memory.deltas.log import State
 from hive.node.concurrency.waiting import until
+from hive.node.erasure.erased_scopes import shown_name
 from hive.node.erasure.eraser import SWEEP_S_MAX
 from hive.node.presentation.views import View
 from hive.protocol.erasure.receipts import erasable
@@ -88,7 +89,7 @@ async def forget_status(call: Call, id: Id, wait_s: Wait = 5) -> View:
     listed = sorted(rows.values(), key=lambda row: (row["org_name"], row["name"], row["node"]))
     report: View = {
         "id": id,
-        "namespace": namespace,
+        "namespace": shown_name(store, namespace),
         "confirmed": [row for row in listed if "receipt" in row],
         "unconfirmed": [x for x in listed if "receipt" not in x and x["state"] != RETIRED],
         "retired": [row for row in listed if row["state"] == RETIRED],

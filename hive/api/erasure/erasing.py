@@ -16,11 +16,15 @@ from hive.api.erasure.passages import record_passages
 from hive.api.erasure.pending import as_target, require_droppable
 from hive.api.erasure.receipts import org_names
 from hive.api.erasure.requests import Request, send_request, stored_requests
+from hive.api.erasure.rights import may_forget
 from hive.api.erasure.selection import Match, Selection
 from hive.errors import HiveError, Refused
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.forget_marks import ending
+from hive.memory.deltas.log import Held
 from hive.memory.erasure.subject_requests import reference_to
+from hive.node.erasure.erased_scopes import shown_name
 from hive.policy.decisions import APPROVAL
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.trust.identity.departures import departures
@@ -38,12 +42,25 @@ class Erasure:
     def __init__(self, call: Call, selection: Selection, answering: Request | None) -> None:
         self._call, self._selection, self._answering = call, selection, answering
         self._departed = departures(call.node.trust)
+        self._emptied: list[Held] = []
         self.outcomes: dict[DeltaId, str] = {}
         self.pending_actions: list[str] = []
         self.problems: list[str] = []
 
     async def plan(self) -> None:
         await paced_map(self._plan, self._selection.groups)
+        matched = {each.namespace for each in self._selection.matches}
+        scopes = [name for name in self._selection.scopes if name not in matched]
+        self._emptied = list(filter(None, await paced_map(self._erased_entry_in, scopes)))
+
+    def _erased_entry_in(self, scope: str) -> Held | None:
+        """An entry for a marked forget to name, if reads still show this empty scope."""
+        call, store = self._call, self._call.node.store
+        if shown_name(store, scope) != scope:
+            return None
+        firsts = (x for head in store.heads(scope) for x in store.chain_slice(head.chain, 1, 1))
+        erased = (held for held in firsts if not held.delta.body)
+        return next((held for held in erased if may_forget(call, [held])), None)
 
     def _plan(self, group: list[Match]) -> None:
         self.outcomes |= {each.id: "forgotten" for each in group if each.is_queued}
@@ -87,7 +104,11 @@ class Erasure:
             for each in self.having("forgotten")
             if not each.is_queued
         }
-        return forgetting(list(targets.values()), reason)
+        scope_position = self._selection.term.scope_position
+        return [
+            (namespace, ending(draft, scope_position(namespace)))
+            for namespace, draft in forgetting([*targets.values(), *self._emptied], reason)
+        ]
 
     def having(self, *outcomes: str) -> list[Match]:
         return [each for each in self._selection.matches if self.outcomes[each.id] in outcomes]

@@ -15,6 +15,7 @@ from hive.api.calls.pacing import paced_map
 from hive.api.cut_off.lookup import matching_cut_off
 from hive.api.erasure.imported import imported_from
 from hive.api.erasure.pending import own_open_writes, with_drafts
+from hive.api.erasure.rights import may_forget
 from hive.api.erasure.selection import Match, stored_in
 from hive.api.lookup import current_in, life_of
 from hive.api.memories.versions import version_ids
@@ -171,10 +172,21 @@ class ForgetFilter:
                         break
         return found
 
-    async def _others(self) -> AsyncGenerator[Match, None]:
+    async def leaves_links(self) -> bool:
+        """Whether the argument `links` would erase a link or an entity statement."""
+        if self._applies_to_links and not self._takes_everything:
+            async with aclosing(self._others(needs_graph=True)) as others:
+                async for match in others:
+                    is_link = match.held.delta.header.kind in GRAPH_KINDS
+                    is_left = is_link and not queued_forget_of(self._call, match.held)
+                    if is_left and may_forget(self._call, [match.held]):
+                        return True
+        return False
+
+    async def _others(self, *, needs_graph: bool = False) -> AsyncGenerator[Match, None]:
         call = self._call
         namespaces: Sequence[str] = call.namespaces(self._prefix)
-        if not self.ignores_content:
+        if needs_graph or not self.ignores_content:
             namespaces = await self._with_graph(namespaces)
         imported = None
         if self._wanted.source is not None:

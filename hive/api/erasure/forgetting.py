@@ -67,11 +67,12 @@ from hive.api.memories.scoping import present_name
 from hive.api.memories.versions import live_memory
 from hive.api.relocated import find_relocated, follow_key
 from hive.api.watches.entries import entry
-from hive.errors import ConfigError, NotFound, NotPermitted, Refused
+from hive.errors import ConfigError, NotFound, NotPermitted, Refused, StateError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, OnConflict
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.forget_marks import ending
 from hive.memory.deltas.log import Held
 from hive.memory.parts import item_key
 from hive.memory.queries.filters import RecallFilter
@@ -90,6 +91,11 @@ from hive.trust.capability import FORGET_ANY, FORGET_OWN
 from hive.wire.ids import DeltaId
 
 Reason = Annotated[str, "Why. It is kept permanently, so do not repeat the content."]
+Links = Annotated[
+    bool | None,
+    "Also erase links of this namespace, source, author or time. With a namespace that has such "
+    "links, you must choose.",
+]
 
 
 @dataclass(slots=True)
@@ -244,7 +250,7 @@ async def forget_matching(
     | None = None,
     reason: Reason = "",
     dry_run: DryRun = False,
-    links: Annotated[bool, "Also erase links of this namespace, source, author or time."] = False,
+    links: Links = None,
     **filters: Unpack[Filters],
 ) -> ForgottenMatches:
     """Erase the memories that match a filter, up to 4,096 a call. Try `dry_run` first."""
@@ -261,11 +267,11 @@ async def _forget_filtered(
     prefix: str,
     wanted: RecallFilter,
     contains: str,
-    links: bool,
+    links: bool | None,
     reason: str,
     dry_run: bool,
 ) -> ForgottenMatches:
-    selector = ForgetFilter(call, prefix, wanted, contains, links)
+    selector = ForgetFilter(call, prefix, wanted, contains, bool(links))
     plan = _Plan(Leftovers(call))
     matches: list[list[Held]] = []
     skipped = 0
@@ -284,6 +290,13 @@ async def _forget_filtered(
     present = present_name(call, prefix)
     searched = call.namespaces(prefix) + (call.namespaces(present) if present else ())
     await index_backlog(call, searched, searches=True)
+    if links is None and prefix and await selector.leaves_links():
+        raise StateError(
+            f"{prefix} also has links or entities, which recall would still return; "
+            "nothing was erased",
+            hint="erase them too with --links (`links=true`), or keep them with --no-links "
+            "(`links=false`)",
+        )
     plan.pending_writes = await selector.pending_writes()
     await call.node.relocator.try_catch_up()  # a withdrawal must not take a memory's only copy
     async with call.shared.editing, aclosing(selector.groups(_reach(call))) as groups:
@@ -303,14 +316,14 @@ async def _forget_filtered(
         plan.withdrawn = await left_behind(call, plan.targets, by_content=by_content)
         if present and not more:
             erased = [held for held in plan.targets if held.delta.id not in plan.withdrawn]
-            there = ForgetFilter(call, present, wanted, contains, links)
+            there = ForgetFilter(call, present, wanted, contains, bool(links))
             await require_nothing_left(call, present, there, erased)
         if not more:
             room = len(plan.targets) + LEFT_COUNT_MAX + 1
             await plan.left.add_containing(contains, prefix, room)
             plan.left.add(rest := await selector.rest(room))
             own = (match.held for match in rest if match.org == call.node.own.org)
-            plan.left.has_matching_links = any(
+            plan.left.has_matching_links = links is None and any(
                 held.delta.header.kind in GRAPH_KINDS for held in own
             )
         done = await _erase(call, plan, reason, dry_run)
@@ -415,7 +428,7 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     new = [each for each in targets if not (each.delta.id in queued or each.delta.id in earlier)]
     withdrawn = [held for held in new if held.delta.id in plan.withdrawn]
     erased = [held for held in new if held.delta.id not in plan.withdrawn]
-    drafts = forgetting([*erased, *writes], reason)
+    drafts = [(name, ending(draft)) for name, draft in forgetting([*erased, *writes], reason)]
     if withdrawn:
         drafts += forgetting(withdrawn, f"{WITHDRAWN}: {reason}" if reason else WITHDRAWN)
     targets = [*erased_before.values(), *targets]

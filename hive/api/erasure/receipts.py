@@ -20,6 +20,7 @@ from hive.api.calls.schema import Range
 from hive.api.erasure.certificates import (
     FORMAT,
     FORMAT_WITH_RETIRED,
+    HEADERS_KEEP,
     LABEL,
     ONLY_ON_RETIRED,
     SCOPE_GAP,
@@ -360,7 +361,8 @@ class _Contents:
 
     def _add_holder(self, entry: CertifiedEntry, row: View) -> None:
         holder = row["node"]
-        self.nodes[holder] = {name: row[name] for name in ("name", "org_name", "region")}
+        described = {name: row[name] for name in ("name", "org_name", "region")}
+        self.nodes[holder] = described | {"headers_keep": HEADERS_KEEP}
         if bytes.fromhex(row["org"]) in self._departed:
             entry["unconfirmed"][holder] = "kept_by_former_member"
         elif not _is_provable(self._call, row):

@@ -255,8 +255,11 @@ async def send_request(
     call: Call, case: bytes, to: bytes, term: Term, deltas: Sequence[Delta]
 ) -> None:
     """Asks an organisation to erase its deltas of one namespace. Raises if that is not allowed."""
-    namespace = _channel(call, f"{deltas[0].header.namespace}/{SEGMENT}", to)
-    matcher, is_scope = Matcher(term), bool(term.scope_in(deltas[0].header.namespace))
+    segments = deltas[0].header.namespace.split("/")
+    position = term.scope_position(deltas[0].header.namespace)
+    # A request outlives the erasure, so its namespace must not have the scope's id.
+    namespace = _channel(call, "/".join([*segments[: position or None], SEGMENT]), to)
+    matcher, is_scope = Matcher(term), bool(position)
     await paced_map(matcher.fields, deltas)  # so that a split term then matches both its pieces
     has_term = await paced_map(lambda delta: is_scope or bool(matcher.fields(delta)), deltas)
     ranked = sorted(zip(has_term, deltas, strict=True), key=lambda each: not each[0])

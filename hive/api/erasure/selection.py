@@ -41,6 +41,7 @@ from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.erasure.terms import Term, text_in
 from hive.node.approvals.pending_writes import written_by
+from hive.node.erasure.erased_scopes import shown_name
 from hive.node.erasure.split_items import is_part, item_of
 from hive.node.presentation import views
 from hive.node.runtime.followers.graph_indexer import need_of
@@ -87,6 +88,8 @@ class Selection:
     term: Term
     groups: list[list[Match]] = field(default_factory=list)
     """One for each memory, with its versions, and one for each other delta."""
+    scopes: list[str] = field(default_factory=list)
+    """The stored namespaces in the scopes whose id is the term."""
     aliases: list[str] = field(default_factory=list)
     replaced: set[DeltaId] = field(default_factory=set)
     """The versions that are not their memory's current one."""
@@ -106,7 +109,9 @@ async def select(call: Call, term: Term, prefix: str) -> Selection:
     selection = Selection(term, gaps=scope_gaps(call, prefix), mark=mark_search(call, prefix))
     # First, so that a write that is approved meanwhile is found in the store instead.
     pending = await pending_matches(call, selection, open_writes(call, prefix))
-    found = await _in_scope(call, term, prefix)
+    named = await paced_map(lambda name: term.scope_in(name) and name, call.namespaces(prefix))
+    selection.scopes = list(filter(None, named))
+    found = await _in_scope(call, term, prefix, selection.scopes)
     found |= {each.id: each for each in await containing(call, term, prefix, MATCH_COUNT_MAX + 1)}
     _require_few(len(found))
     if aliases := await _aliases(call, term, prefix, list(found.values())):
@@ -130,11 +135,12 @@ async def select(call: Call, term: Term, prefix: str) -> Selection:
     return selection
 
 
-async def _in_scope(call: Call, term: Term, prefix: str) -> dict[DeltaId, Match]:
+async def _in_scope(
+    call: Call, term: Term, prefix: str, scopes: Sequence[str]
+) -> dict[DeltaId, Match]:
     """Everything in the scopes whose id is the term, apart from erasure requests."""
-    named = await paced_map(lambda name: term.scope_in(name) and name, call.namespaces(prefix))
     found: dict[DeltaId, Match] = {}
-    async with aclosing(stored_in(call, prefix, list(filter(None, named)))) as stored:
+    async with aclosing(stored_in(call, prefix, scopes)) as stored:
         async for match in stored:
             if term.scope_in(match.namespace) and not is_message(match.held.delta):
                 found[match.id] = replace(match, fields=(SCOPE_FIELD,))
@@ -415,17 +421,16 @@ def _live_count(store: LmdbStore, namespace: str, enough: int) -> int:
 async def unerasable_places(call: Call, term: Term, prefix: str) -> list[str]:
     """Warnings about the places outside deltas that contain, or may contain, the term."""
     node = call.node
-    names = await paced_map(
-        lambda name: name if term.is_in_namespace(name) else "", call.namespaces(prefix)
-    )
+
+    def if_partly_named(name: str) -> str:
+        is_part_of_name = term.is_in_namespace(name) and not term.scope_in(name)
+        return name if is_part_of_name and shown_name(node.store, name) == name else ""
+
+    names = await paced_map(if_partly_named, call.namespaces(prefix))
     found = [
-        f"the name of the namespace {name} contains the term and cannot be erased; "
-        + (
-            "the term is its scope id, so all its entries are selected"
-            if term.scope_in(name)
-            else "its entries are selected only if they contain it too: use the whole scope id as "
-            f"the term, or see `hive forget --namespace {name}`"
-        )
+        f"the name of the namespace {name} contains the term and cannot be erased; its entries "
+        "are selected only if they contain it too: use the whole scope id as the term, or see "
+        f"`hive forget --namespace {name}`"
         for name in islice(filter(None, names), BROAD_COUNT_MIN)
     ]
     found += [

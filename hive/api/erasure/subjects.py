@@ -225,6 +225,8 @@ async def subject_erase(
             await erasure.forget(reason or f"subject request {case.hex()[:12]}")
             if answering and erasure.having("forgotten", "awaiting_approval"):
                 await _accept(call, answering, reason)
+        elif not dry_run:  # a scope that is empty already still has its name
+            await erasure.forget(reason or "subject request")
     names = await erase_names(call.node, wanted, prefix, dry_run=dry_run)
     call.warnings += names.warnings
     if dry_run:

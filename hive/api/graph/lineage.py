@@ -260,7 +260,7 @@ async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
     for ancestor in filter(None, (each.held for each in relatives)):
         call.disclose(ancestor.delta.header.namespace, [ancestor.delta.id])
     present = [relative.held for relative in relatives if relative.held]
-    made = await exports.export(call.node, present, None, "", call.quote)
+    made = await exports.export(call.node, present, (), "", call.quote)
     content = write_lineage(held.delta.id, await from_base64(made["bundle"]))
     # A hidden delta reads as forgotten, but no stored forget accounts for its missing body.
     unavailable = [

@@ -13,8 +13,8 @@ from hive.errors import ConfigError
 from hive.memory.erasure.subject_requests import has_only_requests
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.parts import is_adapter_namespace
-from hive.memory.projects import Project, has_own_records
-from hive.memory.scopes import segment_of
+from hive.memory.projects import CONVERSATIONS, Project, has_own_records
+from hive.memory.scopes import RESERVED_IDS, segment_of
 from hive.memory.sharing import Role
 from hive.node.config import NodeConfig
 from hive.node.hosts.aliases import alias_notice, hidden_namespaces, is_hidden, real_namespace
@@ -159,6 +159,13 @@ def _scoped(namespace: str, ids: list[str]) -> str:
         raise ConfigError("`scope_id` is empty", hint="give the id, or leave the argument out")
     require_namespace(namespace)
     name = "/".join((namespace, *map(segment_of, ids)))
+    # Requests are below any namespace, but conversations only directly below a person's own.
+    if reserved := [id for id in RESERVED_IDS if id in (ids[:1] if id == CONVERSATIONS else ids)]:
+        raise ConfigError(
+            f"the scope id {reserved[0]!r} is the name of one of hive's own namespaces",
+            hint=f"give the id a prefix, as in 'user:{reserved[0]}'. To reach what is already "
+            f"stored there, pass the namespace {name} without `scope_id`",
+        )
     if not is_namespace(name):
         raise ConfigError(
             f"{namespace} has no room for these {len(ids)} ids",

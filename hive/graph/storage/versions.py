@@ -22,7 +22,15 @@ from hive.memory.deltas.bodies import ForgetBody, content_of, may_have_key
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.version_hints import FIRST_BYTES
-from hive.memory.life_cycle import VERSION_KINDS, BodyState, Version, extend, resolve, version_of
+from hive.memory.life_cycle import (
+    VERSION_KINDS,
+    BodyState,
+    Version,
+    extend,
+    late_edits,
+    resolve,
+    version_of,
+)
 from hive.memory.reissue import origins_of
 from hive.wire.ids import DIGEST_BYTES, DeltaId
 
@@ -78,6 +86,8 @@ class VersionTable:
         """Those whose key it has replaced or removed. They need no flag."""
         self.on_change: Callable[[Collection[int]], None] = lambda families: None
         """Gets the families whose versions have changed."""
+        self._with_forgets: set[int] | None = None
+        """The families for `take_late_edits` to examine; None before its first call."""
         self._unresolved: set[int] = set()
         self._touched: set[int] = set()
         self._lost_keys: set[bytes] = set()
@@ -186,6 +196,17 @@ class VersionTable:
         """Versions that still store a forgotten text."""
         sql = f"SELECT id FROM versions WHERE {_STORED} AND is_forgotten LIMIT ?"
         return [id for (id,) in self.db.execute(sql, (count,))]
+
+    def take_late_edits(self) -> list[DeltaId]:
+        """The updates of forgotten versions: first all, then those of families that changed."""
+        families, self._with_forgets = self._with_forgets, set()
+        if families is None:
+            sql = f"""SELECT DISTINCT family FROM versions forgotten
+                WHERE body = {BodyState.FORGOTTEN:d} AND EXISTS (SELECT 1 FROM versions
+                    INDEXED BY versions_by_author WHERE {_STORED} AND family = forgotten.family)"""
+            families = {family for (family,) in self.db.execute(sql)}
+        histories = map(self.newest, sorted(families))
+        return [id for each in histories for id in late_edits(each, lambda version: True)]
 
     def _select(self, clause: str, *values: object) -> list[Version]:
         rows = self.db.execute(f"SELECT {_COLUMNS} FROM versions {clause}", values)
@@ -417,6 +438,8 @@ class VersionTable:
             stored = self.newest(family)
             if stored and not _has_ended_alone(stored):
                 self._update(sorted(set(resolve(stored)).difference(stored)))
+                if self._with_forgets is not None and _outlives_forget(stored):
+                    self._with_forgets.add(family)
             else:
                 self._flag(family, is_flagged=False)
                 self.db.execute("DELETE FROM versions WHERE family = ?", (family,))
@@ -480,6 +503,10 @@ def _has_ended_alone(family: Sequence[Version]) -> bool:
     """Whether it is one erased first version. Its key went with its body, so it needs no row."""
     first, *others = family
     return not (others or first.has_body or first.replaces or first.origins or first.is_cut_off)
+
+
+def _outlives_forget(family: Sequence[Version]) -> bool:
+    return {BodyState.FORGOTTEN, BodyState.STORED} <= {each.body for each in family}
 
 
 def _has_family(held: Held) -> bool:

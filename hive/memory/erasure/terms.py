@@ -21,7 +21,7 @@ from typing import Final
 from hive.errors import ConfigError, MalformedFrame
 from hive.memory.deltas.bodies import Body, fields_of
 from hive.memory.deltas.delta import BODY_BYTES_MAX
-from hive.memory.scopes import id_of, segment_of
+from hive.memory.scopes import RESERVED_IDS, id_of, segment_of
 from hive.wire.codec import decode_typed
 
 TERM_BYTES_MAX: Final = 1_024
@@ -168,14 +168,20 @@ class Term:
         return any(self._pattern.fullmatch(_fold(each).strip()) for each in _readings(name))
 
     def scope_in(self, namespace: str) -> str:
-        """The segment of a namespace whose scope id is the term; empty if there is none.
+        """The segment of a namespace whose scope id is the term; empty if there is none."""
+        position = self.scope_position(namespace)
+        return namespace.split("/")[position] if position else ""
+
+    def scope_position(self, namespace: str) -> int:
+        """The position of that segment, counted from 0; 0 if there is none.
 
         A long id is stored as a hash, which matches only its exact spelling.
         """
-        for segment in namespace.split("/")[1:]:
-            if segment == self._segment or self.equals(id_of(segment) or ""):
-                return segment
-        return ""
+        for position, segment in enumerate(namespace.split("/")[1:], 1):
+            is_term = segment == self._segment or self.equals(id_of(segment) or "")
+            if is_term and segment not in RESERVED_IDS:
+                return position
+        return 0
 
     def is_in_namespace(self, namespace: str) -> bool:
         """Whether the name of a namespace, or one of its scope ids, contains the term."""

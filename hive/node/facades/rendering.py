@@ -11,6 +11,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.deltas.receipt import stored_receipt
 from hive.memory.proofs.fork import ForkProof
 from hive.memory.stored_text import plain, stored
+from hive.node.erasure.erased_scopes import has_content, shown_name
 from hive.node.facades.retention import Retention
 from hive.node.presentation import views
 from hive.node.presentation.memory_cache import DecodedMemory
@@ -58,11 +59,21 @@ class Renderer:
 
     def log_entry(self, held: Held) -> View:
         shown = self._retention.as_of_now(held)
-        return views.log_view(self._core, shown) | views.ended_state(held, shown)
+        return (
+            views.log_view(self._core, shown) | views.ended_state(held, shown) | self._place(shown)
+        )
 
     def delta(self, held: Held) -> View:
         shown = self._retention.as_of_now(held)
-        return views.held_view(self._core, shown) | views.ended_state(held, shown)
+        return (
+            views.held_view(self._core, shown) | views.ended_state(held, shown) | self._place(shown)
+        )
+
+    def _place(self, held: Held) -> View:
+        """What is left of an erased scope does not show the scope's id."""
+        if has_content(held):
+            return {}
+        return {"namespace": shown_name(self._core.reader, held.delta.header.namespace)}
 
     def fork(self, proof: ForkProof) -> View:
         return views.fork_view(self._core, proof)

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 import trio
@@ -15,10 +16,12 @@ from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody
 from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.memory.deltas.expiry import has_expired
 from hive.memory.deltas.log import Held, State
+from hive.memory.life_cycle import late_edits
 from hive.memory.namespaces import prefixes_of
 from hive.memory.reissue import is_copy_of
 from hive.node import clocks
 from hive.node.approvals.held_review import Reviewing
+from hive.node.erasure.remains import is_ended
 from hive.node.erasure.withdrawals import is_withdrawn
 from hive.node.outbox.families import Families
 from hive.protocol.commands import Declined
@@ -219,8 +222,8 @@ class Outbox:
     async def apply_forgets(self, writes: Sequence[Queued], missed: Container[bytes] = ()) -> None:
         """Erases the writes that a stored forget has reached, such as the edits that keep its text.
 
-        A new text survives a forget that did not know it. An unconditional put is still sent, and
-        any other version is refused, which reports it. A withdrawal does not end the memory, so
+        So are its `late_edits`. Under a key, an unconditional put is still sent, and any other
+        new text is refused, which reports it. A withdrawal does not end the memory, so
         a new text or an invalidation stays for its private copy.
         """
         node = self._node
@@ -228,6 +231,9 @@ class Outbox:
         families = await Families(node.lives, node.own.org, based, missed=missed).all()
         erased = [each.id for each in writes if self._is_action_forgotten(each)]
         erased, overtaken = [each.id for each in self.with_successors(erased)], []
+        wholes = {id(family): family.whole for family in families.values()}.values()
+        has_ended = partial(is_ended, node.store)
+        late = {edit for life in wholes for edit in late_edits(life.versions, has_ended)}
         for each in based:
             family, write = families[each.id], each.write
             base, version = family.base_of(each), family.whole.get(each.id)
@@ -235,7 +241,8 @@ class Outbox:
             is_gone = base.is_forgotten if base else held and held.state is State.FORGOTTEN
             is_gone = is_gone and not (held and is_withdrawn(node.store, held))
             is_gone = is_gone or (held and held.delta.id in missed)
-            if version.is_forgotten if version else is_gone and not each.content:
+            is_erased = version.is_forgotten if version else is_gone and not each.content
+            if is_erased or each.id in late:
                 erased.append(each.id)
             elif is_gone and not (write.overwrites_until_ms or write.refusal or write.action):
                 overtaken.append(each)

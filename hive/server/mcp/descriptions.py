@@ -97,7 +97,7 @@ _BY_OPERATION: Final = {
     "forget": _ERASING | {"namespace": "Of the key", "if_version": "Required current id of key"},
     "forget_matching": _FILTERS
     | _ERASING
-    | {"pattern": "Substring of text or title", "links": "Also erase links"},
+    | {"pattern": "Substring of text or title", "links": "Erase links too, or keep them"},
     "taxonomy": _FILTERS | _READING | {"depth": ""},
     "link": {
         "subject": _ENTITY,

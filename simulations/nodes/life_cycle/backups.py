@@ -36,7 +36,8 @@ class Backups:
             await Reader(session, node).check_listing()
         if (target := logged_target(session, step)) is None:
             return "skipped"
-        answer = await answer_of(session, node, "bundle", namespace=target.namespace)
+        place = {"namespace": target.namespace, "children": bool(step.number % 2)}
+        answer = await answer_of(session, node, "bundle", **place)
         self._expect_done(step, answer)
         self._bundle = answer.result.get("bundle", "")
         return answer.outcome

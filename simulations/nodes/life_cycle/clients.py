@@ -17,7 +17,7 @@ from hive.wire.clock import hlc_wall_ms
 
 from ..deployments.faults import striking, victim_of
 from ..machine import NodeDown
-from ..reference.model import Model, Write
+from ..reference.model import Holdings, Model, Write
 from ..reference.ordered_keys import ABSENT
 from ..reference.policies import Policy
 from ..script import Step
@@ -198,7 +198,7 @@ class Clients:
         if write.origins or write.author != self._observer.author(step.node, step.agent):
             return False
         if write.kind == "forget":
-            return request.erases is not None
+            return request.erases is not None and not write.is_automatic
         is_edit = step.verb in ("tag", "remove") and write.kind == "version"
         return is_edit or write.text == step.text or write.text.startswith("filler")
 
@@ -350,6 +350,8 @@ class Clients:
         while self._observer.authored:
             node, write, holdings, at_ms = self._observer.authored.pop(0)
             self._writers[write] = node
+            if write.is_automatic and not write.origins:
+                self._check_automatic_forget(node, write)
             step = None if write.text_from else self._steps.get(write.text)
             if write.origins or (
                 step and self._session.ids.setdefault(step.number, write.id) != write.id
@@ -371,6 +373,15 @@ class Clients:
                 heads = [id for x in (memory.heads if memory else ()) for id in (x.id, *x.origins)]
                 stale = [id for id in write.targets[:1] if id not in heads]
                 self._session.expect("L1", node, f"update of a {why} version", stale, [])
+
+    def _check_automatic_forget(self, node: str, forget: Write) -> None:
+        """A node may forget by itself only a memory that an earlier forget has ended."""
+        others = frozenset(self._observer.writes.values()) - {forget}
+        stored = frozenset(each for each in others if not each.is_provisional)
+        covered = {each.id for each in Model(Holdings(stored), 0).after_forget}
+        is_covered = not covered.isdisjoint(forget.targets)
+        self._session.expect("L1", node, "an automatic forget takes a late edit", is_covered, True)
+        self._session.report.counts["late edits forgotten"] += 1
 
 
 def _is_quiet(before: Model, after: Model, own: list[Write]) -> bool:

@@ -136,8 +136,9 @@ def _other_reads(write: Write) -> Iterator[tuple[str, dict[str, Any]]]:
     by_id, namespace, entity = {"id": write.id}, {"namespace": write.namespace}, {"entity": "note"}
     for operation in ("show", "lineage", "dependents", "lineage_bundle", "audit_reads"):
         yield operation, by_id
-    for operation in ("log", "authored", "remembered", "key_prefixes", "bundle"):
+    for operation in ("log", "authored", "remembered", "key_prefixes"):
         yield operation, namespace
+    yield "bundle", {**namespace, "children": True}
     for operation in ("kg_query", "kg_timeline", "kg_contradictions"):
         yield operation, entity
     yield "kg_query", {}

@@ -102,12 +102,14 @@ class Settler:
             actions = await self.open_actions()
             running = [each for each in actions if each["state"] in ("prepared", "approved")]
             running = [each for each in running if not self._is_abandoned(each)]
-            if not (running or self._unfetched() or await self._outboxes.unsent()):
+            is_busy = running or self._unfetched() or self._late_edits()
+            if not (is_busy or await self._outboxes.unsent()):
                 break
             await self._world.advance(1)
         stuck = [(each["kind"], each["state"], each["proposer"]) for each in running]
         session.expect("L1", FOUNDER, "approved actions that never end", stuck, [])
         session.expect("P9", "", "bodies that are never fetched", self._unfetched(), [])
+        session.expect("L1", "", "updates that outlive a forget", self._late_edits(), [])
         session.expect("P9", "", "writes that are never sent", await self._outboxes.unsent(), [])
         session.policies.learn((await session.call(FOUNDER, "policy_show"))["policies"], actions)
         was_calm, session.is_calm, self.revert_count = session.is_calm, True, 0
@@ -177,6 +179,13 @@ class Settler:
                     await self.vote(action, "policy_approve")
             await self._world.advance(SWEEP_S)
         return bool(ids)
+
+    def _late_edits(self) -> list[str]:
+        """Those that still lack their own forget. An approver may keep it waiting."""
+        if self._session.policies.may_hold_forgets:
+            return []
+        models = map(self._session.observer.model, self._nodes)
+        return sorted({each.id for model in models for each in model.late_edits()})
 
     def _unfetched(self) -> list[tuple[str, str]]:
         """The bodies that one node lacks and another has. Replica digests do not cover them."""

@@ -40,6 +40,10 @@ class Write:
     expires_at_ms: int = 0
     signed_ms: int = 0
     """When it was first signed or queued. A copy keeps this time."""
+    is_ending: bool = False
+    """A forget that also covers the updates that it did not know."""
+    is_automatic: bool = False
+    """A forget that a node wrote by itself, for such an update."""
 
     @property
     def original(self) -> str:
@@ -116,7 +120,10 @@ class Model:
         held = holdings.logged | holdings.cut_off | holdings.held_back
         self._held = held = held | holdings.outbox
         applied = holdings.logged | holdings.cut_off  # cutting a forget off does not undo it
+        self.after_forget = self._built_on_ended(applied)
+        """The updates that a forget covers without naming them. An outbox erases them by itself."""
         self.forgotten = self._forgotten_by(applied)
+        self.forgotten |= {each for each in self.after_forget if each.is_provisional}
         self.expired = {each for each in held if 0 < each.expires_at_ms <= now_ms}
         for each in self.expired & holdings.logged:
             self.expired |= self._ancestors[each]
@@ -133,6 +140,22 @@ class Model:
         named = {id for each in writes if each.kind == "forget" for id in each.targets}
         named |= {id for each in self._held if each.id in named for id in each.origins}
         return {x for x in self._held if named & {x.id, *x.origins, *x.text_from}}
+
+    def _built_on_ended(self, writes: Iterable[Write]) -> set[Write]:
+        endings = (each for each in writes if each.is_ending and not each.is_provisional)
+        reached = {id for each in endings for id in each.targets}
+        found = set[Write]()
+        for each in sorted(self._held) if reached else ():
+            is_update = each.kind == "version" and each.key is None
+            if is_update and not reached.isdisjoint(each.targets[:1]):
+                found.add(each)
+            if each in found or not reached.isdisjoint((each.id, *each.origins)):
+                reached.update((each.id, *each.origins))
+        return found
+
+    def late_edits(self) -> list[Write]:
+        """The updates that must get a forget of their own."""
+        return sorted(self.after_forget & self.readable)
 
     def seen_by(self, author: str | None, *, with_forgets: bool = True) -> Model:
         """The model once an author's queued writes are sent; with None, every author's. A queued

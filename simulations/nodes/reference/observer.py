@@ -10,9 +10,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
+from hive.api.erasure import late_edits
 from hive.memory.deltas.bodies import ForgetBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.expiry import expires_at_ms, replaced_by
+from hive.memory.deltas.forget_marks import is_ending
 from hive.memory.deltas.log import State
 from hive.memory.reissue import first_signed_ms, origins_of
 from hive.node.presentation.views import body_of
@@ -111,6 +113,8 @@ class Observer:
             key=content.key if content else None,
             expires_at_ms=expires_at_ms(header),
             signed_ms=first_signed_ms(header),
+            is_ending=is_ending(delta),
+            is_automatic=isinstance(body, ForgetBody) and body.reason == late_edits.REASON,
         )
 
     def _read(self, node: str, store: ports.StoreReader) -> Holdings:

@@ -39,7 +39,7 @@ def test_only_the_links_of_the_period_and_author_go(in_world, monkeypatch):
         times = {entry["subject"]: entry["hlc_ms"] for entry in listed["links"]}
         period = {"since": times["first"], "until": times["late"] - 1}
 
-        done = await forget(**period)
+        done = await forget(**period, links=False)
         assert not done["targets"]
         assert ids(done["left"]) == ids([first, second, foreign, ending, kept_ending])
         done = await forget(author="loader", links=True, dry_run=True)

@@ -104,7 +104,7 @@ def test_a_scope_goes_with_its_graph_and_a_namespace_reports_it(hive, space):
     done = hive.forget_matching(namespace=space, scope_id="bo")
     assert (len(done["targets"]), done["left"]) == (5, [])
     assert not hive.subject_find(term="bo", prefix=space)["entries"]
-    done = hive.forget_matching(namespace=space)
+    done = hive.forget_matching(namespace=space, links=False)
     assert sorted(x["kind"] for x in done["left"]) == ["entity", "invalidate", "link", "link"]
     assert "links (2), entities (1)" in done["warnings"][0]
 
@@ -155,7 +155,6 @@ def test_a_subject_request_takes_the_scope_of_that_id_alone(hive, space, person)
     other = hive.remember("Drinks coffee", namespace=space, scope_id=f"jo{person}")["id"]
     done = hive.subject_erase(term=person, prefix=space)
     assert [each["fields"] for each in done["entries"]] == [["scope_id"]] * 2
-    assert "cannot be erased" in done["warnings"][0]
     assert [each["id"] for each in hive.memories(namespace=space)] == [other]
 
 

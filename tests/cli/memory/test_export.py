@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -85,14 +86,21 @@ def test_an_export_to_stdout_is_not_mixed_with_other_output(laptop: Laptop, tmp_
     assert laptop.type("verify", "-", stdin=made.stdout_bytes).exit_code == 0
 
 
-def test_an_export_lists_the_child_namespaces_that_it_omits(laptop: Laptop, tmp_path: Path) -> None:
-    laptop.ask("remember", "Pumps hum", "--namespace", "home/cellar")
-    empty = laptop.type("export", "--namespace", "home", "-o", str(tmp_path / "a.bundle"))
-    assert (empty.exit_code, "such as home/cellar" in empty.stderr) == (1, True)
+def test_an_export_of_a_namespace_with_children_needs_a_choice(laptop, tmp_path, monkeypatch):
+    monkeypatch.setattr("hive.api.exports.DELTA_COUNT_MAX", 2)
     laptop.ask("remember", "Otters hold hands")
-    made = laptop.type("export", "--namespace", "home", "-o", str(tmp_path / "a.bundle"))
-    assert "Exported 1 memory to" in made.stdout
-    assert "home/cellar" in made.stderr
+    laptop.ask("forget", laptop.ask("remember", "Gone", "--namespace", "home/emptied")["id"])
+    for user in ("ann", "bo", "ann-2"):
+        laptop.ask("remember", "Wants invoices by post", "--scope-id", user)
+    for suffix in ("bundle", "jsonl"):
+        export = partial(laptop.ask, "export", "-n", "home", "-o")
+        refused = laptop.type("export", "-n", "home", "-o", str(file := tmp_path / f"a.{suffix}"))
+        assert (refused.exit_code, file.exists()) == (1, False)
+        assert all(text in refused.stderr for text in ("(3)", "--children", "--no-children"))
+        assert export(str(file), "--no-children")["count"] == 1
+        made = export(str(tmp_path / f"b.{suffix}"), "--children")
+        assert (made["count"], made["below"]) == (4, [])
+        assert all(laptop.ask("verify", part["file"])["is_valid"] for part in made.get("parts", ()))
 
 
 def test_a_namespace_too_large_for_a_bundle_goes_into_several_that_verify(

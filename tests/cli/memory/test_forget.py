@@ -190,3 +190,18 @@ def test_a_stopped_node_without_saved_peers_knows_that_a_partner_may_have_copies
     stopped = Laptop(found(tmp_path, ("acme", "bell")).member("acme").path)
     id = stopped.ask("remember", "The gate code is 4711")["id"]
     assert f"`hive forget --status {id[:12]}`" in stopped.type("forget", id).stdout
+
+
+def test_a_forget_of_a_namespace_with_links_needs_a_choice(laptop):
+    place = "-n", "home/clinic"
+    laptop.ask("remember", "Dora Vogel came on Monday", *place)
+    laptop.ask("kg", "link", "Dora Vogel", "diagnosed_with", "Diabetes", *place)
+    for mode in ("--yes", "--dry-run"):
+        refused = laptop.type("forget", *place, mode)
+        assert (refused.exit_code, "--links" in refused.stderr) == (1, True)
+        assert "--no-links" in refused.stderr
+    for choice, kind in (("--no-links", "memory"), ("--links", "link")):
+        done = laptop.ask("forget", *place, choice, "--yes")
+        assert [each["kind"] for each in done["targets"]] == [kind]
+    laptop.ask("remember", "Somebody came on Tuesday", *place)
+    assert laptop.ask("forget", *place, "--yes")["targets"]

@@ -22,15 +22,17 @@ async def sample_lag(driver: Driver) -> None:
             await driver.ask(MeasureLag())
 
 
-async def replication_status(driver: Driver) -> list[dict[str, Any]]:
-    """Measures now, and returns one row for each stored namespace."""
+async def replication_status(driver: Driver, *, with_erased: bool = False) -> list[dict[str, Any]]:
+    """Measures now, and returns one row for each stored namespace, or for those that reads show."""
     await driver.ask(MeasureLag(may_connect=True))
+    stored = driver.store.namespaces()
+    names = stored if with_erased else await driver.erased_scopes.visible(stored)
     writes = driver.facades.writes
     heads, rows = writes.own_heads(), []
     members = driver.facades.roster.local_members()
     orgs_without = driver.facades.governance.orgs_without
     has_unknown_nodes = bool(orgs_without(members))
-    for name in driver.store.namespaces():
+    for name in names:
         holders = writes.holders(name)
         reachable = [each for each in holders if each.is_reachable]
         at_risk, lag_ms = writes.backlog(heads.get(name, []))

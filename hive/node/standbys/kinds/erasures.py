@@ -13,7 +13,7 @@ restore and a move also append to it. Invariants:
 from __future__ import annotations
 
 import json
-from collections import defaultdict, deque
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
@@ -42,7 +42,6 @@ from hive.wire.ids import DeltaId
 FREE_BYTES: Final = 64 * 2**20
 BYTES_PER_DELTA_MAX: Final = 4_096
 """Beyond `FREE_BYTES`, other nodes can grow the erasures only with the store, which has quotas."""
-ARRIVAL_COUNT_MAX: Final = 256
 
 
 class ErasedPassages(Kind):
@@ -64,9 +63,6 @@ class ErasedPassages(Kind):
         """By namespace and id, the ids of a record's earlier rows."""
         self._gaps: dict[int, int] = {}
         self._gap_start = 0
-        self._arrivals: deque[Block] = deque(maxlen=ARRIVAL_COUNT_MAX)
-        self._has_arrivals = trio.Event()
-        self._own: set[Block] = set()
         self._end = 0
         self._lock = trio.Lock()
 
@@ -90,13 +86,9 @@ class ErasedPassages(Kind):
         ]
         if not blocks:
             return
-        self._own.update(blocks)
-        try:
-            await trio.to_thread.run_sync(self._log.append, blocks)
-            if self._node.standbys.digests.members():
-                await self._follow_file()
-        finally:
-            self._own.difference_update(blocks)
+        await trio.to_thread.run_sync(self._log.append, blocks)
+        if self._node.standbys.digests.members():
+            await self._follow_file()
 
     async def indexes(self, namespaces: Sequence[str]) -> list[ErasedIndex]:
         """What was erased in these namespaces."""
@@ -133,20 +125,6 @@ class ErasedPassages(Kind):
             pending += ((namespace, id) for id in new)
         return [DeltaId(bytes.fromhex(id)) for id in found]
 
-    async def take_arrivals(self) -> list[tuple[str, bytes]]:
-        """Waits for erasures of other nodes. After a start, the latest stored ones count too.
-
-        Returns the namespace and the start of the id of each version.
-        """
-        await self._has_arrivals.wait()
-        self._has_arrivals = trio.Event()
-        versions: list[tuple[str, bytes]] = []
-        while self._arrivals:
-            block = self._arrivals.popleft()
-            with suppress(ValueError):
-                versions += ((block.namespace, id) for id in _parse_block(block).id_prefixes())
-        return versions
-
     async def _follow_file(self) -> None:
         """The file also gets these blocks from standbys, a restore or a move."""
         async with self._lock:
@@ -161,14 +139,10 @@ class ErasedPassages(Kind):
             except OSError as error:
                 raise fault_of(error) from None
             new = {key: x for x in blocks if (key := x.digest.encode()) not in self._rows}
-            may_be_news = bool(new and self._node.standbys.digests.members())
             for key, block in new.items():
                 self._rows[key] = Row(key, " ".join(block).encode(), (block.namespace,))
                 self._size_bytes += len(block.content)
                 self._unindexed[block.namespace].append(key)
-                if may_be_news and block not in self._own:
-                    self._arrivals.append(block)
-                    self._has_arrivals.set()
         if new:
             self._node.standbys.digests.changed(self.name, list(new))
 
