@@ -82,9 +82,7 @@ class ReadLog(Component):
 
     commands = (RecordReads,)
 
-    def __init__(
-        self, core: Core, authoring: Authoring, seed: bytes, scope: Sequence[str] = ("",)
-    ) -> None:
+    def __init__(self, core: Core, authoring: Authoring, seed: bytes, scope: Sequence[str]) -> None:
         """`scope` is the node's interest if that is strict. A node replicates the namespaces of its
         logs, so it starts none outside `scope` unless it has data there."""
         super().__init__(core)

@@ -84,27 +84,27 @@ class PeerPorts:
     members: View | None = None
     is_copy: bool = False
     """Whether the store was restored or cloned: another instance may have voted as this node."""
-    erasure_progress: Callable[[Held], Progress] = lambda held: Progress.PENDING
+    erasure_progress: Callable[[Held], Progress]
     """How far a forgotten body is erased from the node's files."""
-    draft_progress: Callable[[bytes], Progress] = lambda action: Progress.NOT_STORED
+    draft_progress: Callable[[bytes], Progress]
     """The same for the drafts of a pending write, by the id of its action."""
-    handover_progress: Callable[[str], Progress] = lambda namespace: Progress.PENDING
+    handover_progress: Callable[[str], Progress]
     """The same for a whole namespace that the node may no longer hold."""
-    has_remnants: Callable[[], bool] = lambda: True
+    has_remnants: Callable[[], bool]
     """Whether the node's files may have content that is in none of its logs."""
-    check_edits: Callable[[Token, Held], None] | None = None
+    check_edits: Callable[[Token, Held], None] | None
     """Asks whether the edits that repeat an erased text are gone. `EditsChecked` must follow."""
-    wake_reviewer: Callable[[], None] | None = None
+    wake_reviewer: Callable[[], None] | None
     """Called while writes are held, if the host checks them before they are carried out."""
-    serve_request: Callable[[PeerId, LinkRequest], bool] = lambda sender, request: False
+    serve_request: Callable[[PeerId, LinkRequest], bool]
     """Starts to answer a request from a link. If it returns True, `AnswerOverLink` must follow."""
-    is_index_awaited: Callable[[], bool] = lambda: False
+    is_index_awaited: Callable[[], bool]
     """Whether a query waits for the search index to load or catch up. Long scans then slow down."""
-    measure_space: Callable[[], Space] = Space
-    """The room on the volume and in the search index. By default both are unlimited."""
-    is_past_window: Callable[[str, int], bool] = lambda namespace, at_ms: False
+    measure_space: Callable[[], Space]
+    """The room on the volume and in the search index."""
+    is_past_window: Callable[[str, int], bool]
     """Whether the offline window has ended, by that time, for others' entries in a namespace."""
-    may_reissue: Callable[[Header], bool] = lambda header: True
+    may_reissue: Callable[[Header], bool]
     """Whether the repair of a fork may write this node's delta again in its namespace."""
     make_discovery: Callable[..., Discovery] = Discovery
     """Builds the machine of the global DHT. A simulated fleet supplies one without traffic."""

@@ -75,7 +75,7 @@ class Directories(Component):
         *,
         wanted: Callable[[], Wanted],
         orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]],
-        make_discovery: Callable[..., Discovery] = Discovery,
+        make_discovery: Callable[..., Discovery],
     ) -> None:
         super().__init__(core)
         self._handshakes, self._metering = handshakes, metering
@@ -152,8 +152,8 @@ class Directory:
         seed: bytes,
         wanted: Callable[[], Wanted],
         orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]],
-        make_discovery: Callable[..., Discovery] = Discovery,
-        reschedule: Callable[[], None] = lambda: None,
+        make_discovery: Callable[..., Discovery],
+        reschedule: Callable[[], None],
     ) -> None:
         """`reschedule` is called when `deadline` may have changed."""
         self._core = core

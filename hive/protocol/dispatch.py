@@ -61,7 +61,7 @@ class Dispatcher(Component):
         authoring: Authoring,
         fork_proofs: ForkProofs,
         replication: Replication,
-        admitted: Callable[[Sequence[Run], PeerId | None], None] = lambda runs, sender: None,
+        admitted: Callable[[Sequence[Run], PeerId | None], None],
     ) -> None:
         super().__init__(write_queue.core)
         self._admitted = admitted

@@ -19,7 +19,7 @@ from hive.memory.deltas.delta import Kind
 from hive.policy.durability import LocalDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
-from hive.protocol.config import PeerConfig, PeerPorts
+from hive.protocol.config import PeerConfig
 from hive.protocol.connections.handshake import KnownPeer, own_member
 from hive.protocol.core import OwnNode
 from hive.protocol.events import Endpoint
@@ -58,6 +58,7 @@ from ..peers.world.federation import (
     own_node,
     peer_record,
 )
+from ..peers.world.ports import ports_without_node
 from .message_modes import Mode
 from .roster import ORGS, FleetConfig, Roster, digest_of, key_of
 
@@ -238,7 +239,7 @@ class WarmStart:
 
     def _host(self, card: Card, config: PeerConfig, trust: TrustState, base: View) -> FleetPeer:
         store, keys, own = MemoryStore(), Keys(card.key, self._mode), card.own
-        ports = PeerPorts(
+        ports = ports_without_node(
             reader=store,
             custody=keys,
             epochs=OneEpoch(),

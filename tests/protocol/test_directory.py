@@ -28,6 +28,7 @@ from tests.protocol.connections.test_providers import (
 )
 from tests.protocol.limits.test_backoff import Busy
 from tests.protocol.test_peer_residency import alone, said_in
+from tests.support.protocol.builders import make_providers
 from tests.support.protocol.peer_federation import found
 from tests.support.protocol.peer_world import Node, World
 
@@ -169,7 +170,7 @@ def test_a_provider_that_is_known_to_have_left_the_set_is_not_dialled(
     """Its provider record outlives its move, and a greeting would tell it who is looking."""
     _, node, _ = alone(CapabilityRules({"commons/seals": ("eu",)}))
     scope = Scope(("eu",), lambda peer: region)
-    providers = Providers(
+    providers = make_providers(
         node.peer.core, ProviderConfig(), node.peer.handshakes, scope, node.peer.directories.main
     )
     assert bool(read_of(providers, 0, provider(1, b"h"))) == is_dialled

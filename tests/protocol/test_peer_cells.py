@@ -44,7 +44,7 @@ def test_each_cell_knows_its_members_and_the_super_peers_form_the_ring(settled) 
         hierarchy = node.peer.hierarchy
         assert hierarchy.place == Place("eu", "rhine", "ab"[number % 2])
         mates = {each.peer.core.own.peer for each in nodes[number % 2 :: 2]}
-        assert set(hierarchy.cell_peers()) == mates
+        assert set(hierarchy.cell_peers(hierarchy.place)) == mates
         assert hierarchy.is_in_ring(Level.CLUSTER) == hierarchy.is_super_peer
     ring = [node for node in nodes if node.peer.hierarchy.is_in_ring(Level.CLUSTER)]
     assert len(ring) == 6

@@ -90,7 +90,7 @@ class GroupCommit:
             self.release()
 
     def release_if_due(
-        self, now_us: int, *, has_backlog: bool, quiet_us: int, hold_us: int = HOLD_US_MAX
+        self, now_us: int, *, has_backlog: bool, quiet_us: int, hold_us: int
     ) -> int | None:
         """Commits the open group, or returns the time at which to ask again.
 

@@ -116,7 +116,7 @@ class AggregateHolder(Component):
         core: Core,
         log: GovernanceLog,
         interest: Callable[[], tuple[str, ...]],
-        read_log: ReadLog | None = None,
+        read_log: ReadLog,
     ) -> None:
         super().__init__(core)
         self._log, self._interest, self._read_log = log, interest, read_log
@@ -266,7 +266,7 @@ class AggregateHolder(Component):
     def _unrecorded(self, job: _Job) -> tuple[str, ...]:
         """The audited prefixes that the query covers, unless their read logs have it already."""
         asked, log = job.request.query.namespace, self._read_log
-        if log is None or not self.core.policies.audited or not is_namespace(asked):
+        if not self.core.policies.audited or not is_namespace(asked):
             return ()
         below = [each for each in self.core.policies.audited if covers_namespace(asked, each)]
         names = dict.fromkeys((asked, *below))
@@ -283,7 +283,6 @@ class AggregateHolder(Component):
             return []
 
         log = self._read_log
-        assert log is not None
         agent = self.core.trust.chain_of(RecordId(job.request.charge.voucher.leaf))
         reads = [log.remote_read(job.asker, agent, "aggregate", x, now) for x in prefixes]
         return log.record([replace(each, is_denied=is_denied) for each in reads], done, now)

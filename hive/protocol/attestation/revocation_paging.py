@@ -63,7 +63,7 @@ class RevocationPaging(Component):
     def __init__(
         self,
         core: Core,
-        listed: Callable[[Sequence[RecordId], PeerId], None] = lambda ids, sender: None,
+        listed: Callable[[Sequence[RecordId], PeerId], None],
     ) -> None:
         """`listed` is called with each complete list and its sender."""
         super().__init__(core)

@@ -93,10 +93,10 @@ class Ledger:
         self,
         storage: Storage,
         trust: TrustState,
-        formats: Formats | None = None,
-        on_abandon: Callable[[int, int], None] = lambda first, last: None,
+        formats: Formats,
+        on_abandon: Callable[[int, int], None],
     ) -> None:
-        self._storage, self._trust, self._formats = storage, trust, formats or Formats()
+        self._storage, self._trust, self._formats = storage, trust, formats
         self.applications: list[Application] = []
         self.by_kind: dict[str, Application] = {}
         self.position = Position()

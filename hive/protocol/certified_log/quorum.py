@@ -97,7 +97,7 @@ class Configuration(Part):
             raise ConfigError("changing several voters needs a joint configuration")
         return changed
 
-    def enter_joint(self, changes: Changes, faults: int = 0) -> Configuration:
+    def enter_joint(self, changes: Changes, faults: int) -> Configuration:
         """Starts a change of any size. Raises `ConfigError`."""
         if self.outgoing:
             raise ConfigError("a joint membership change is in progress")

@@ -48,11 +48,11 @@ class GovernanceLog:
         config: GovernanceConfig,
         admit_records: Callable[[tuple[bytes, ...], Now], None],
         *,
-        is_copy: bool = False,
-        listed: ListedNodes | None = None,
+        is_copy: bool,
+        listed: ListedNodes,
     ) -> None:
         self.core, self.config, self.admit_records = core, config, admit_records
-        stored = StoredLog(core, config, listed or ListedNodes(core), self)
+        stored = StoredLog(core, config, listed, self)
         self.stored = stored
         self.storage = stored.storage
         self.ledger = stored.ledger

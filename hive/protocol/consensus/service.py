@@ -98,7 +98,7 @@ class Governance(Component):
         admit_records: Callable[[tuple[bytes, ...], PeerId | None, Now], Effects],
         *,
         is_copy: bool = False,
-        listed: ListedNodes | None = None,
+        listed: ListedNodes,
     ) -> None:
         super().__init__(core)
         self._pins, self._admit_records = pins, admit_records

@@ -44,10 +44,10 @@ class Sync:
         config: GovernanceConfig,
         storage: Storage,
         ledger: Ledger,
-        pruner: Pruner | None = None,
+        pruner: Pruner,
     ) -> None:
         self._core, self._config, self._storage, self._ledger = core, config, storage, ledger
-        self._pruner = pruner or Pruner(core, config, storage, ledger)
+        self._pruner = pruner
         self._transfer = Transfer(config, storage, ledger)
         self.sources: dict[PeerId, tuple[int, int]] = {}
         """Peers that claim entries which this node lacks. Each claim triggers one fetch."""

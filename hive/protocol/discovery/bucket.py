@@ -38,7 +38,7 @@ class Bucket(KBucket):  # type: ignore[misc]  # kademlia carries no types
         super().__init__(lower, upper, config.k, replacementNodeFactor=1)
 
     def touch_last_updated(self, now_us: int | None = None) -> None:
-        """Records a lookup in this range at `now_us`."""
+        """Records a lookup in this range at `now_us`. The base class calls it without a time."""
         self.last_updated = now_us
 
     @property

@@ -83,7 +83,7 @@ class Discovery:
         config: DiscoveryConfig,
         key_book: KeyBook,
         stream: Stream,
-        contact_of: Callable[[PeerId], Contact | None] = lambda peer: None,
+        contact_of: Callable[[PeerId], Contact | None],
     ) -> None:
         self.table = Table(own, config)
         self.counts = Counts()

@@ -189,7 +189,7 @@ class Lookup:
         path_count: int,
         network_bits: int,
         config: DiscoveryConfig,
-        thoroughness: Thoroughness | None = None,
+        thoroughness: Thoroughness | None,
         *,
         is_background: bool = False,
     ) -> None:

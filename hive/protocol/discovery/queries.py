@@ -185,7 +185,7 @@ class Queries:
         key_book: KeyBook,
         verifications: Verifications,
         service: Service,
-        publishing: Callable[[Opened, Now, int], None] = lambda opened, now, count: None,
+        publishing: Callable[[Opened, Now, int], None],
     ) -> None:
         self._own = own
         self._config = config

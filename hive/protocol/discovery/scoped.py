@@ -70,7 +70,7 @@ class ScopedDiscovery(Discovery):
         key_book: KeyBook,
         stream: Stream,
         scope: Scope,
-        contact_of: Callable[[PeerId], Contact | None] = lambda peer: None,
+        contact_of: Callable[[PeerId], Contact | None],
     ) -> None:
         room = min(config.answer_bytes_max, DiscoveryConfig().answer_bytes_max - TAG_BYTES)
         config = replace(config, answer_bytes_max=room)

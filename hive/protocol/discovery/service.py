@@ -120,7 +120,7 @@ class Service:
         key_book: KeyBook,
         verifications: Verifications,
         stream: Stream,
-        contact_of: Callable[[PeerId], Contact | None] = lambda peer: None,
+        contact_of: Callable[[PeerId], Contact | None],
     ) -> None:
         self._config = config
         self._table = table

@@ -142,17 +142,14 @@ class Table(RoutingTable):  # type: ignore[misc]  # kademlia carries no types
         """Records a lookup in the target's bucket."""
         self.buckets[self.get_bucket_for(target)].touch_last_updated(now_us)
 
-    def lonely_buckets(self, now_us: int = 0) -> list[Bucket]:
+    def lonely_buckets(self, now_us: int) -> list[Bucket]:
         """Buckets without a lookup for `refresh_interval_us`."""
         oldest = now_us - self.config.refresh_interval_us
         return [b for b in self.buckets if b.last_updated is None or b.last_updated <= oldest]
 
-    def find_neighbors(
-        self, node: Node, k: int | None = None, exclude: Node | None = None
-    ) -> list[Contact]:
-        """The k contacts nearest to `node`, nearest first, other than `node` and `exclude`."""
-        without = (node.id,) if exclude is None else (node.id, exclude.id)
-        return self.nearest(node.long_id, self.config.k if k is None else k, without)
+    def find_neighbors(self, node: Node, k: int) -> list[Contact]:
+        """The k contacts nearest to `node`, nearest first, other than `node`."""
+        return self.nearest(node.long_id, k, (node.id,))
 
     def nearest(
         self,

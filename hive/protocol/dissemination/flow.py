@@ -50,11 +50,11 @@ QUEUE_COUNT_MAX: Final = 16_384
 class FlowPorts:
     """What flow control needs to know from the rest of the peer."""
 
-    has_queued_pushes: Callable[[PeerId], bool] = lambda peer: False
+    has_queued_pushes: Callable[[PeerId], bool]
     """Whether pushes of the peer wait in this node's inbox."""
-    is_refusing: Callable[[], bool] = lambda: False
+    is_refusing: Callable[[], bool]
     """Whether further pushes would only be deferred, so that no credit should be given."""
-    meter: LoadMeter = field(default_factory=LoadMeter)
+    meter: LoadMeter
 
 
 @dataclass(slots=True)

@@ -69,7 +69,7 @@ class Missing:
     def __contains__(self, id: bytes) -> bool:
         return id in self._lacks
 
-    def has_old(self, now_us: int, *, is_busy: bool = False) -> bool:
+    def has_old(self, now_us: int, *, is_busy: bool) -> bool:
         """Whether the oldest id is overdue.
 
         One peer can invent ids, so a node that is not busy itself needs two announcers.

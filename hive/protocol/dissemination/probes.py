@@ -61,7 +61,7 @@ class RelayProbes:
         config: TreeConfig,
         links: Mapping[PeerId, Link],
         send: Callable[[Send], None],
-        load: Callable[[int], Load] = lambda now_us: Load.QUIET,
+        load: Callable[[int], Load],
     ) -> None:
         self._load = load
         self._config = config

@@ -76,9 +76,9 @@ class ReceiptCollector(Component):
         placement: Placement,
         pins: StreamPins,
         gossip: Disseminator,
-        copied: Callable[[StorageReceipt, Copy], None] = lambda receipt, copy: None,
-        relay: Relay | None = None,
-        flush: Callable[[PeerId, Now], Effects] = lambda peer, now: [],
+        copied: Callable[[StorageReceipt, Copy], None],
+        relay: Relay,
+        flush: Callable[[PeerId, Now], Effects],
     ) -> None:
         """`flush` sends the pushes that wait for a peer's next batch."""
         super().__init__(core)
@@ -188,7 +188,7 @@ class ReceiptCollector(Component):
                 if peer == core.own.peer:
                     if self.signer.backends or all(c.node != core.own.inception for c in copies):
                         effects += self.signer.watch(peer, page, now)
-                elif peer not in core.connected and self._relay:
+                elif peer not in core.connected:
                     # During the first attempt, the link may just be opening.
                     effects += self._relay.ask(peer, page, now, may_search=wait.attempts > 1)
                 elif core.access.may_hold(peer, name):
@@ -211,7 +211,7 @@ class ReceiptCollector(Component):
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         assert isinstance(message, SignedReceipt)
-        passed_on = self._relay.answered(sender, message, now) if self._relay else []
+        passed_on = self._relay.answered(sender, message, now)
         return passed_on + self._check(message, sender)
 
     def relayed(self, signed: SignedReceipt, signer: Chain) -> Effects:

@@ -87,7 +87,8 @@ class LagMonitor(Component):
         self,
         collector: ReceiptCollector,
         agents: Iterable[Inception] = (),
-        store_later: Callable[[Iterable[Write]], None] = lambda writes: None,
+        *,
+        store_later: Callable[[Iterable[Write]], None],
     ) -> None:
         """`agents` is ignored: the store says which logs this node writes."""
         super().__init__(collector.core)

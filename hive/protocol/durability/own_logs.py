@@ -29,7 +29,7 @@ NAMESPACE_COUNT_MAX: Final = 4_096
 class OwnLogs:
     """Log digests by namespace; those that were looked at longest ago come first."""
 
-    def __init__(self, core: Core, inputs: Callable[[], object] = tuple) -> None:
+    def __init__(self, core: Core, inputs: Callable[[], object]) -> None:
         """`inputs` returns everything that decides which copies count."""
         self._core, self._inputs = core, inputs
         self._marker: Marker

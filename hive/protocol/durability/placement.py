@@ -24,7 +24,7 @@ DECLINED_US: Final = 10 * SECOND_US
 REMEMBERED_COUNT_MAX: Final = 4_096
 
 
-def required_classes(core: Core, namespace: str, requested: str = "") -> tuple[str, ...]:
+def required_classes(core: Core, namespace: str, requested: str) -> tuple[str, ...]:
     """The classes above `local` that apply. A request can only add to the policy's."""
     names = [name for each in core.policies.of(namespace).in_force for name in each.durability]
     return tuple(name for name in dict.fromkeys((*names, requested)) if name not in ("", LOCAL))

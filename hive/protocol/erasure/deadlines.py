@@ -61,7 +61,7 @@ def may_expire(
 class Deadlines:
     """The expiry schedule of one store."""
 
-    def __init__(self, core: Core, watermarks: WatermarkCheck | None = None) -> None:
+    def __init__(self, core: Core, watermarks: WatermarkCheck) -> None:
         self._core = core
         self._watermarks = watermarks
         self._is_loaded = False
@@ -179,8 +179,8 @@ class Deadlines:
         if leaf.org != core.own.org and core.now and not core.freshness.is_fresh(core.now):
             return False  # its author may have been revoked
         region, at_ms = writer.region, receipt.admitted_at_ms
-        watermarks = None if header.writer == core.own.inception else self._watermarks
-        if watermarks and not watermarks.may_have_forgotten(header, leaf, region, at_ms):
+        is_own = header.writer == core.own.inception
+        if not is_own and not self._watermarks.may_have_forgotten(header, leaf, region, at_ms):
             return False
 
         def may_erase(earlier: Header) -> bool:

@@ -52,9 +52,7 @@ class ExpiryConfig:
 class Expiry:
     """Decides which deltas have expired, as of the current event."""
 
-    def __init__(
-        self, core: Core, config: ExpiryConfig, watermarks: WatermarkCheck | None = None
-    ) -> None:
+    def __init__(self, core: Core, config: ExpiryConfig, watermarks: WatermarkCheck) -> None:
         self._core = core
         self._config = config
         self._sweep_at = 0

@@ -146,13 +146,13 @@ class ErasureReceipts(Component):
         self,
         core: Core,
         pins: Pins,
-        on_disk: Callable[[Held], Progress] = lambda held: Progress.PENDING,
-        of_drafts: Callable[[bytes], Progress] = lambda action: Progress.NOT_STORED,
-        check_edits: Callable[[Token, Held], None] | None = None,
-        wants: Callable[[str], bool] = lambda namespace: True,
-        has_remnants: Callable[[], bool] = lambda: True,
-        relay: Relay | None = None,
-        of_handover: Callable[[str], Progress] = lambda namespace: Progress.PENDING,
+        on_disk: Callable[[Held], Progress],
+        of_drafts: Callable[[bytes], Progress],
+        check_edits: Callable[[Token, Held], None] | None,
+        wants: Callable[[str], bool],
+        has_remnants: Callable[[], bool],
+        relay: Relay,
+        of_handover: Callable[[str], Progress],
     ) -> None:
         super().__init__(core)
         self._relay = relay
@@ -173,7 +173,7 @@ class ErasureReceipts(Component):
         if isinstance(message, ErasureQuery):
             return self._answer(message, sender, now)
         assert isinstance(message, ErasureReport)
-        effects = self._relay.answered(sender, message, now) if self._relay else []
+        effects = self._relay.answered(sender, message, now)
         for request in self._asking_for(sender, message):
             effects += self._check(request, message, sender)
         return effects
@@ -241,7 +241,7 @@ class ErasureReceipts(Component):
             core.stalls.waiting(
                 Work.RECEIPTS, ask.peer, "erasure receipts", (ask.peer,), now.monotonic_us
             )
-        if self._relay and ask.peer != core.own.peer and ask.peer not in core.connected:
+        if ask.peer != core.own.peer and ask.peer not in core.connected:
             return self._relay.ask(ask.peer, query, now)
         if ask.peer == core.own.peer or core.access.may_ask_about(ask.peer, ask.held.delta.header):
             return self._deliver(ask.peer, query, now)

@@ -57,7 +57,7 @@ LATE_BYTES_MAX: Final = 8 * 1024 * 1024
 class RecordRetention:
     """Stores node, agent and session records when a stored delta or record depends on them."""
 
-    def __init__(self, core: Core, keep_ms: int = EXPIRED_KEEP_MS) -> None:
+    def __init__(self, core: Core, keep_ms: int) -> None:
         self._core, self.keep_ms = core, keep_ms
         self.cited: dict[RecordId, None] | None = None
         """During a collection, the ids that new writes cite."""

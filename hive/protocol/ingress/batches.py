@@ -194,7 +194,6 @@ class Committer:
 
     def hold(self, judgement: Judgement) -> Write:
         """The write that keeps the body of a delta which is void because of a policy watermark."""
-        assert self.view.watermarks is not None
         self.view.watermarks.note_held(judgement.header.namespace)
         return PutCutOff(judgement.run.opening, judgement.now.wall_us // MILLISECOND_US)
 
@@ -232,7 +231,7 @@ class Committer:
 
 
 def forgets_in(
-    delta: Delta, leaf: Chain, region: str, at_ms: int, access: AccessPolicy | None = None
+    delta: Delta, leaf: Chain, region: str, at_ms: int, access: AccessPolicy
 ) -> list[Write]:
     """The permanent `Forget` entries for a forget delta. Empty for other kinds."""
     if delta.header.kind != Kind.FORGET or not delta.body:
@@ -245,7 +244,7 @@ def forgets_in(
     namespace = delta.header.namespace
     is_any = leaf.allows(FORGET_ANY, namespace, region, at_ms)
     author = Inception(delta.header.author)
-    org = (access.departed_org(delta) if access else None) or leaf.org
+    org = access.departed_org(delta) or leaf.org
     return [
         PutForget(Forget(DeltaId(target), delta.id, author, is_any, namespace, org))
         for target in body.targets

@@ -605,7 +605,7 @@ def is_within_watermark(judgement: Judgement, view: View) -> Verdict | None:
     leaf, writer, watermarks = judgement.leaf, judgement.writer, view.watermarks
     if view.access.policies.protocol < NEW_FORMATS or judgement.is_own or judgement.void:
         return None
-    if watermarks is None or leaf is None or writer is None:
+    if leaf is None or writer is None:
         return None
     run, name, at_ms = judgement.run, judgement.header.namespace, judgement.admitted_at_ms
     for kind in dict.fromkeys(run.kinds):

@@ -128,9 +128,9 @@ class EarlyForgets:
         view: View,
         steps: Sequence[Step],
         hidden: HiddenDeltas,
-        on_added: Callable[[Delta, PeerId | None], None] = lambda forget, sender: None,
-        on_hidden: Callable[[Sequence[Forget]], None] = lambda forgets: None,
-        follows: Callable[[str], bool] = lambda namespace: True,
+        on_added: Callable[[Delta, PeerId | None], None],
+        on_hidden: Callable[[Sequence[Forget]], None],
+        follows: Callable[[str], bool],
     ) -> None:
         unrelated = (*_LOG_CHECKS, *_POLICY_CHECKS, *_HOLDING_CHECKS)
         first = [x for x in steps if x.run not in unrelated and x.number < checks.LAST_STEP]

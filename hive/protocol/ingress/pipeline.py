@@ -25,7 +25,7 @@ from hive.memory.proofs.fork import fork_proof
 from hive.protocol import refusals
 from hive.protocol.commands import Stage
 from hive.protocol.ingress.batches import Committer, IngressBatch, forgets_in, split_run
-from hive.protocol.ingress.checks import STEPS, Ingress
+from hive.protocol.ingress.checks import Ingress
 from hive.protocol.ingress.deferred import DeferredConfig, DeferredQueue
 from hive.protocol.ingress.early_forgets import EarlyForgets
 from hive.protocol.ingress.held_back import HeldBack
@@ -56,7 +56,6 @@ from hive.protocol.ingress.verdicts import (
 from hive.protocol.machine import Token, Verify
 from hive.protocol.ports import Forget, PutBody, PutForget, Truncate, Write
 from hive.protocol.refusals import Refusal
-from hive.protocol.state.hidden import HiddenDeltas
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import Now
 from hive.wire.ids import DeltaId, PeerId, RecordId
@@ -86,9 +85,9 @@ class IngressPipeline:
         ingress: Ingress,
         config: DeferredConfig,
         next_token: Callable[[], Token],
-        early: EarlyForgets | None = None,
+        early: EarlyForgets,
     ) -> None:
-        self.early = early or EarlyForgets(ingress.view, STEPS, HiddenDeltas())
+        self.early = early
         self._ingress = ingress
         self._view = ingress.view
         self._next_token = next_token
@@ -161,7 +160,7 @@ class IngressPipeline:
         return self._view.freshness.is_fresh(now) or self._view.may_write_stale(namespace, now)
 
     def arrive_own(
-        self, runs: Sequence[Run], token: Token, now: Now, stage: Stage | None = None
+        self, runs: Sequence[Run], token: Token, now: Now, stage: Stage | None
     ) -> list[Output]:
         """Submits local runs. The result is an `OwnConcluded` with this token."""
         self._own.add(runs, token, stage)

@@ -192,9 +192,9 @@ class View:
     durability: DurabilityPort
     sessions: Callable[[PeerId], bool]
     writer_record: Callable[[], RecordId]
-    may_write_stale: Callable[[str, Now], bool] = lambda namespace, now: False
-    watermarks: WatermarkCheck | None = None
-    is_import: Callable[[PeerId | None], bool] = lambda sender: False
+    may_write_stale: Callable[[str, Now], bool]
+    watermarks: WatermarkCheck
+    is_import: Callable[[PeerId | None], bool]
     proven: BoundedMap[Check, None] = field(init=False)
     refused_leaves: BoundedMap[tuple[PeerId, RecordId], None] = field(init=False)
 

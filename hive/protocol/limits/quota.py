@@ -126,7 +126,7 @@ class _OrgOf(Protocol):
 class StorageQuotas:
     """Tracks each organisation's usage of one store, and checks it against the quotas."""
 
-    def __init__(self, config: QuotaConfig, org_of: _OrgOf, own_org: bytes = b"") -> None:
+    def __init__(self, config: QuotaConfig, org_of: _OrgOf, own_org: bytes) -> None:
         self._own_org = own_org
         self._config = config
         self._org_of = org_of

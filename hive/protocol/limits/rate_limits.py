@@ -265,8 +265,8 @@ class Budgets:
     def __init__(
         self,
         config: BudgetConfig,
-        spared: PeerId | None = None,
-        home_of: Callable[[PeerId], Home | None] = lambda peer: None,
+        spared: PeerId,
+        home_of: Callable[[PeerId], Home | None],
     ) -> None:
         self._config = config
         self._spared = spared

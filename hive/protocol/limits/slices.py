@@ -45,7 +45,7 @@ class Jobs:
     """A round-robin queue of jobs, which runs one slice per call."""
 
     def __init__(
-        self, slice: Slice, lines: int, pause_us: int, gives_way: Callable[[], bool] = lambda: False
+        self, slice: Slice, lines: int, pause_us: int, gives_way: Callable[[], bool]
     ) -> None:
         self._slice, self._gives_way = slice, gives_way
         self._lines = lines

@@ -89,7 +89,7 @@ class Hierarchy:
         own: Introduction,
         *,
         seed: bytes,
-        incarnation: int = 1,
+        incarnation: int,
     ) -> None:
         self.place = own.place
         self.cell = cell
@@ -153,9 +153,9 @@ class Hierarchy:
         found |= dict.fromkeys(self._remote_cells())
         return tuple(sorted({**found, self.place: None}))
 
-    def cell_peers(self, place: Place | None = None) -> tuple[PeerId, ...]:
+    def cell_peers(self, place: Place) -> tuple[PeerId, ...]:
         """The known live members of a cell (by default this node's), sorted by peer id."""
-        return tuple(peer for peer, _ in self._candidates(place or self.place))
+        return tuple(peer for peer, _ in self._candidates(place))
 
     def super_peers(self, place: Place | None = None) -> tuple[PeerId, ...]:
         """The known representatives of a cell (by default this node's), sorted by rank."""

@@ -81,7 +81,7 @@ class _Timer:
 class Suspicions:
     """Suspicion timers, one per suspect. Rechecks are `ask_us` apart and precede the expiry."""
 
-    def __init__(self, ask_us: int = 0) -> None:
+    def __init__(self, ask_us: int) -> None:
         self._ask_us = ask_us
         self._timers: dict[PeerId, _Timer] = {}
         self._deadline: int | None = None

@@ -82,7 +82,7 @@ class Swim:
         own: Introduction,
         *,
         seed: bytes,
-        incarnation: int = 1,
+        incarnation: int,
         view: View | None = None,
         scope: str = "",
     ) -> None:

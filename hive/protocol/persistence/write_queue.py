@@ -86,8 +86,8 @@ class WriteQueue(Component):
         core: Core,
         config: ExpiryConfig,
         leaves: RecordRetention,
-        watermarks: WatermarkCheck | None = None,
-        measure_space: Callable[[], Space] = Space,
+        watermarks: WatermarkCheck,
+        measure_space: Callable[[], Space],
     ) -> None:
         super().__init__(core)
         self._measure_space = measure_space

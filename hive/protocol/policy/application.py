@@ -43,7 +43,7 @@ class PolicyApplication(Application):
         approvals: Approvals,
         activation: Activation,
         changed: Callable[[], None],
-        activating: Callable[[int, Applied], None] | None = None,
+        activating: Callable[[int, Applied], None],
     ) -> None:
         self._activating = activating
         self._approvals, self._activation, self._changed = approvals, activation, changed
@@ -188,7 +188,7 @@ class PolicyApplication(Application):
                     state.confirm(self._subject(command, at.at_ms), command.node)
                 case kind:
                     action = self._subject(command, at.at_ms)
-                    if kind == a.ACTIVATE and self._activating:
+                    if kind == a.ACTIVATE:
                         self._activating(action.epoch, at)
                     state.move(action, _TRANSITIONS[kind][1], at.at_ms)
         except LocalError as error:

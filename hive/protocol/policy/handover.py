@@ -106,7 +106,7 @@ class Handover(Component):
         members: ListedNodes,
         write_queue: WriteQueue,
         wants: Callable[[str], bool],
-        pins: Pins | None = None,
+        pins: Pins,
     ) -> None:
         super().__init__(core)
         self._roster = NodeRoster(core, members)
@@ -163,8 +163,7 @@ class Handover(Component):
             self.transfers[name] = known
         holders = (transfer.holder for transfer in self.transfers.values())
         self._receivers = list(dict.fromkeys(map(peer_of, filter(None, holders))))
-        if self._pins:
-            self._pins.keep(self, self._receivers[:LINK_COUNT_MAX])
+        self._pins.keep(self, self._receivers[:LINK_COUNT_MAX])
 
     def _choose(self, namespace: str, after: Member | None, now: Now) -> Member | None:
         found, owners = self.holders(namespace, now), self.core.access.holders.owners(namespace)

@@ -194,7 +194,7 @@ class HeldWrites(Component):
         authoring: Authoring,
         receipts: ReceiptCollector,
         lag: LagMonitor,
-        wake_reviewer: Callable[[], None] | None = None,
+        wake_reviewer: Callable[[], None] | None,
     ) -> None:
         super().__init__(core)
         self._approvals, self._write_queue, self._authoring = approvals, write_queue, authoring

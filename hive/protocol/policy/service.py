@@ -41,7 +41,7 @@ class PolicyService(Component):
         approvals: Approvals,
         handover: Handover,
         held_writes: HeldWrites,
-        watermarks: WatermarkCommands | None,
+        watermarks: WatermarkCommands,
     ) -> None:
         core = dispatcher.core
         super().__init__(core)
@@ -52,10 +52,10 @@ class PolicyService(Component):
         self.handover = handover
         self.held_writes = held_writes
         self.watermarks = watermarks
-        activating = watermarks.activating if watermarks else None
-        log.register(PolicyApplication(approvals, self.activation, self._wake, activating))
-        if watermarks:
-            log.register(watermarks)
+        log.register(
+            PolicyApplication(approvals, self.activation, self._wake, watermarks.activating)
+        )
+        log.register(watermarks)
         self._due_us = self._review_at_us = 0
         self._revision = core.policies.revision
         self._proposing: dict[tuple[str, bytes], None] = {}
@@ -99,7 +99,7 @@ class PolicyService(Component):
         effects += self._continue_audit()
         for command in self._due_commands(now):
             self._propose(command, now)
-        effects += self.watermarks.take_effects() if self.watermarks else ()
+        effects += self.watermarks.take_effects()
         fetched = [peer for _, peer, _ in self.held_writes.fetching.values()]
         dispatcher.replication.pins.keep(self, (*self._links, *fetched))
         is_changing = self.activation.waiting_since_us or self._audit
@@ -138,7 +138,7 @@ class PolicyService(Component):
 
     def _due_commands(self, now: Now) -> list[tuple[str, bytes]]:
         due = self.activation.due_commands(now)
-        if self.watermarks and (watermarks := self.watermarks.open_watermarks()):
+        if watermarks := self.watermarks.open_watermarks():
             # A policy with a watermark is confirmed by a report of heads instead.
             reported = [
                 each.id for each in self.approvals.in_state("prepared") if each.epoch in watermarks

@@ -39,7 +39,7 @@ from hive.protocol.roster.nodes import NodeRoster
 from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.identity.clones import sources_of
 from hive.trust.identity.departures import departures
-from hive.trust.offline_recall import RECALL_DAYS, with_recall_days
+from hive.trust.offline_recall import with_recall_days
 from hive.trust.records import NodeRecord
 from hive.wire.clock import Now
 from hive.wire.ids import RecordId
@@ -75,7 +75,7 @@ class Vouching:
         self,
         core: Core,
         listed: ListedNodes,
-        recall_days: int = RECALL_DAYS,
+        recall_days: int,
         *,
         is_copy: bool,
     ) -> None:

@@ -95,7 +95,7 @@ class Holder(Component):
         core: Core,
         kinds: Mapping[str, ReadAccess],
         expiry: Expiry,
-        read_log: ReadLog | None = None,
+        read_log: ReadLog,
     ) -> None:
         super().__init__(core)
         self._read_log = read_log
@@ -213,7 +213,7 @@ class Holder(Component):
     def _unrecorded(self, job: _Job, sent: Sequence[Delta], now: Now) -> list[Read]:
         """The entries that the read log needs before these deltas and the reasons are sent."""
         core, log, request = self.core, self._read_log, job.question.request
-        if log is None or not core.policies.audited:
+        if not core.policies.audited:
             return []
         assert job.share is not None
         reasons = job.share.reasons
@@ -242,7 +242,6 @@ class Holder(Component):
     def _record(
         self, ticket: int, job: _Job, reads: list[Read], findings: Findings, now: Now
     ) -> Effects:
-        assert self._read_log is not None
         self._jobs[ticket] = job
         for read in reads:
             ids = (b"", *read.ids)

@@ -33,7 +33,7 @@ class Bodies:
         replica: Replica,
         fetcher: Fetcher,
         stream: Stream,
-        owner_of: Callable[[Header], bytes] = lambda header: header.author,
+        owner_of: Callable[[Header], bytes],
     ) -> None:
         self._config = config
         self._replica = replica

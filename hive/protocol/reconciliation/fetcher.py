@@ -185,12 +185,12 @@ class Fetcher:
         self,
         config: ReconciliationConfig,
         reader: StoreReader,
-        stalls: Stalls | None = None,
-        holds: Holds | None = None,
+        stalls: Stalls,
+        holds: Holds,
     ) -> None:
-        self.holds = holds or Holds()
+        self.holds = holds
         self._config = config
-        self._stalls = stalls or Stalls()
+        self._stalls = stalls
         self._reader = reader
         self._fetches: dict[PeerId, _Fetch] = {}
         self._claims: dict[Digest, _Claim] = {}
@@ -349,7 +349,7 @@ class Fetcher:
         fetch.parcels = deque([*kept, Parcel(namespace, session, first, end)])
         return True
 
-    def note_taken(self, peer: PeerId, count: int, now_us: int = 0) -> None:
+    def note_taken(self, peer: PeerId, count: int, now_us: int) -> None:
         """Records that ingress accepted `count` deltas from this peer."""
         if (fetch := self._fetches.get(peer)) is not None:
             fetch.taken += count

@@ -45,7 +45,7 @@ class Holds:
 
     def __init__(
         self,
-        load_in: Callable[[str | None], Load] = lambda namespace: Load.QUIET,
+        load_in: Callable[[str | None], Load],
         new_peers: Container[PeerId] = (),
     ) -> None:
         self._new_peers = new_peers

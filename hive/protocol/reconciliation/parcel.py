@@ -30,7 +30,7 @@ class Parcel:
         self,
         config: ReconciliationConfig,
         allowance: int,
-        org_of: Callable[[Header], bytes] = lambda header: b"",
+        org_of: Callable[[Header], bytes],
     ) -> None:
         self._org_of = org_of
         self._message_bytes = config.serve_message_bytes

@@ -102,10 +102,9 @@ class Reconciler:
         reader: StoreReader,
         admissible: Admissible,
         stream: Stream,
-        charge: Charge = lambda peer, checks, now_us: True,
-        ports: ReconcilerPorts | None = None,
+        charge: Charge,
+        ports: ReconcilerPorts,
     ) -> None:
-        ports = ports or ReconcilerPorts()
         self._stalls = ports.stalls
         self._config = config
         self._charge = charge
@@ -124,11 +123,8 @@ class Reconciler:
         """Peers with which no session has ended since they connected."""
         self._holds = Holds(ports.load_in, self.uncompared)
         self._fetcher = Fetcher(config, reader, self._stalls, self._holds)
-        party_of = ports.owner_of or (lambda header: header.author)
-        self.bodies = Bodies(config, self._replica, self._fetcher, stream, party_of)
-        self._server = Server(
-            config, self._replica, ports.owner_of or (lambda header: b""), ports.as_shown
-        )
+        self.bodies = Bodies(config, self._replica, self._fetcher, stream, ports.owner_of)
+        self._server = Server(config, self._replica, ports.owner_of, ports.as_shown)
         self._offers = Offers(config, self._org_of, ports.hidden)
         self._dialogue = Dialogue(config, self._replica, self._fetcher, self._offers, self._org_of)
         self._peers: dict[PeerId, int] = {}

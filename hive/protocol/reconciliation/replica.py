@@ -53,9 +53,9 @@ class Replica:
         reader: StoreReader,
         admissible: Admissible,
         digests: Digests,
-        is_standing: Callable[[Digest], bool] = lambda proof: True,
-        prefixes_for: Callable[[PeerId], Iterable[str]] = lambda peer: ("",),
-        view_key: ViewKey = lambda peer: None,
+        is_standing: Callable[[Digest], bool],
+        prefixes_for: Callable[[PeerId], Iterable[str]],
+        view_key: ViewKey,
     ) -> None:
         self.is_standing = is_standing
         """Given the id of a stored fork proof, returns whether that proof is still valid."""
@@ -193,7 +193,7 @@ class Replica:
                 yield from self.digests.refresh_root(name)
 
     def page_of_roots(
-        self, peer: PeerId, key: bytes, after: str, count: int = ROOT_COUNT_MAX
+        self, peer: PeerId, key: bytes, after: str, count: int
     ) -> tuple[tuple[Root, ...], bool]:
         """The session digests of the next namespaces after `after`, and whether none follow."""
         names = list(islice(self.between(peer, after), count + 1))

@@ -46,8 +46,8 @@ class Server:
         self,
         config: ReconciliationConfig,
         replica: Replica,
-        org_of: Callable[[Header], bytes] = lambda header: b"",
-        as_shown: Callable[[Held], Held] = lambda held: held,
+        org_of: Callable[[Header], bytes],
+        as_shown: Callable[[Held], Held],
     ) -> None:
         self._parcel = partial(Parcel, config, org_of=org_of)
         self._as_shown = as_shown

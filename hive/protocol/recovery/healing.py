@@ -60,7 +60,7 @@ class Healing(Component):
         core: Core,
         dispatcher: Dispatcher,
         holders: Callable[[str, Now], list[PeerId]],
-        may_reissue: Callable[[Header], bool] = lambda header: True,
+        may_reissue: Callable[[Header], bool],
     ) -> None:
         super().__init__(core)
         self._dispatcher, self._holders = dispatcher, holders

@@ -46,7 +46,7 @@ class Replay:
         core: Core,
         dispatcher: Dispatcher,
         must_wait: Callable[[Header], bool],
-        may_reissue: Callable[[Header], bool] = lambda header: True,
+        may_reissue: Callable[[Header], bool],
     ) -> None:
         self._core, self._dispatcher, self._must_wait = core, dispatcher, must_wait
         self._may_reissue = may_reissue

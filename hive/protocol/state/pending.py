@@ -44,7 +44,7 @@ class _Entry:
 class PendingStore:
     """A store reader with the pending writes overlaid."""
 
-    def __init__(self, reader: StoreReader, whole_count_max: int = 65_536) -> None:
+    def __init__(self, reader: StoreReader, whole_count_max: int) -> None:
         self._reader = reader
         self._known_heads: BoundedMap[Digest, Head] = BoundedMap(HEADS_KNOWN_MAX)
         self._whole: BoundedMap[bytes, None] = BoundedMap(whole_count_max)

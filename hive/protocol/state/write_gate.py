@@ -42,10 +42,10 @@ class WriteGate:
     def __init__(
         self,
         policies: PolicyTable,
-        is_behind: Callable[[Now], bool] = lambda now: False,
-        is_private: Callable[[str], bool] = lambda namespace: False,
-        knows_own_policies: Callable[[Now], bool] = lambda now: False,
-        has_departed: Callable[[], bool] = lambda: False,
+        is_behind: Callable[[Now], bool],
+        is_private: Callable[[str], bool],
+        knows_own_policies: Callable[[Now], bool],
+        has_departed: Callable[[], bool],
     ) -> None:
         self.policies = policies
         self.lease = 1

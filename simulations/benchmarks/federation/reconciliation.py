@@ -40,6 +40,8 @@ from hive.wire.ids import DeltaId, Digest, Inception, PeerId, digest
 from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted
 
+from ...peers.components.standalone import standalone_reconciler_ports
+
 Lines = NDArray[np.void]
 
 _LAYOUT: Final = np.dtype([("stamp", ">u8"), ("id", "u1", 32), ("state", "u1")])
@@ -213,7 +215,14 @@ class Talk:
             heads = _heads(deltas_count, PEERS.index(side), behind)
             store = ArrayStore(lines, heads)
             stream = Stream(b"bench", "reconciliation", side)
-            self._machines[side] = Reconciler(config, store, lambda peer, namespace: True, stream)
+            self._machines[side] = Reconciler(
+                config,
+                store,
+                lambda peer, namespace: True,
+                stream,
+                charge=lambda peer, checks, now_us: True,
+                ports=standalone_reconciler_ports(),
+            )
         self.cpu_s = dict.fromkeys(PEERS, 0.0)
         self.sent: list[bytes] = []
         self._wire: deque[tuple[PeerId, bytes]] = deque()

@@ -41,6 +41,7 @@ from ...engine.network import Network
 from ...engine.randomness import MILLION, Draws, entity_key
 from ...engine.scheduler import Engine
 from ...engine.topology import Topology
+from .standalone import standalone_disseminator
 
 DETECTION_US: Final = 5 * SECOND_US
 INGRESS_US: Final = 2 * MILLISECOND_US
@@ -127,7 +128,9 @@ class GossipWorld(EngineHarness[GossipNode]):
         """Adds a node that knows no others, and returns its number."""
         number = self.engine.add_entity()
         peer = PeerId(hashlib.sha256(self._seed + entity_key(number)).digest()[:20])
-        machine = Disseminator(self._config, peer, place, interest, self._may, self._seed + b"node")
+        machine = standalone_disseminator(
+            self._config, peer, place, interest, self._may, self._seed + b"node"
+        )
         since_us = self.engine.now_us
         self.nodes.append(GossipNode(number, peer, place, machine, since_us, is_silent=silent))
         self._numbers[peer] = number

@@ -129,7 +129,9 @@ class LookupWorld(EngineHarness[_Node]):
     def _join(self, number: int, seed: bytes) -> None:
         contact = contact_of(number)
         stream = Stream(seed, "lookup world", contact.peer)
-        machine = Discovery(contact.peer, self._settings, EmptyKeyBook(), stream)
+        machine = Discovery(
+            contact.peer, self._settings, EmptyKeyBook(), stream, contact_of=lambda peer: None
+        )
         known = self._stream.sample(range(number), INTRODUCTIONS)
         self.residents.append(_Node(number, contact, machine))
         self._numbers[contact.peer] = number

@@ -22,6 +22,7 @@ from hive.wire.ids import PeerId
 
 from ...engine.randomness import Draws
 from .gossip import PAYLOAD_BYTES
+from .standalone import standalone_disseminator
 
 SECONDS_MAX: Final = 1_800
 ORGS: Final = 8
@@ -201,7 +202,9 @@ def _machine(
 ) -> Disseminator:
     """A machine that is linked to its neighbours, and has left full-mesh mode."""
     place, settings = place_of(number), config.machine(len(linked))
-    made = Disseminator(settings, peers[number], place, EVERYTHING, lambda *_: True, seed)
+    made = standalone_disseminator(
+        settings, peers[number], place, EVERYTHING, lambda *_: True, seed
+    )
     young = clock(-AGES_US[-1])
     for other in linked:
         made.handle(MemberKnown(peers[other], place_of(other)), young)

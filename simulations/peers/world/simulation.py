@@ -42,6 +42,7 @@ from .federation import Federation, own_node, peer_record
 from .links import Links
 from .livelock import StormDetector
 from .nodes import Custody, Identity, Machine, Node
+from .ports import ports_without_node
 from .recall import answer_recall
 from .signatures import InlineChecks, SignatureCache
 from .traffic import kind_of
@@ -214,7 +215,7 @@ class World:
             self.ask(node, Join(tuple((at.host, at.port) for at in bootstrap)))
 
     def _ports(self, node: Node) -> PeerPorts:
-        return PeerPorts(
+        return ports_without_node(
             reader=node.store,
             custody=node.custody,
             epochs=OneEpoch(),

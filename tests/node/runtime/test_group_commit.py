@@ -14,11 +14,14 @@ def test_a_group_is_bounded_in_time_and_size():
     commits = GroupCommit(store, Mock())
     submit = partial(commits.submit, (), Mock())
     submit(0)
-    assert commits.release_if_due(0, has_backlog=False, quiet_us=5) == 5
-    assert commits.release_if_due(0, has_backlog=False, quiet_us=0) is None
+    assert commits.release_if_due(0, has_backlog=False, quiet_us=5, hold_us=HOLD_US_MAX) == 5
+    assert commits.release_if_due(0, has_backlog=False, quiet_us=0, hold_us=HOLD_US_MAX) is None
     submit(0)
     submit(HOLD_US_MAX)
-    assert commits.release_if_due(HOLD_US_MAX, has_backlog=True, quiet_us=5) is None
+    assert (
+        commits.release_if_due(HOLD_US_MAX, has_backlog=True, quiet_us=5, hold_us=HOLD_US_MAX)
+        is None
+    )
     for _ in range(GROUP_SIZE_MAX):
         submit(0)
     assert store.hold.call_count == store.release.call_count == 3
@@ -60,7 +63,7 @@ def test_a_bulk_write_shares_commits_and_later_calls_read_few_rows(in_world, mon
 @pytest.mark.integration
 def test_a_small_write_does_not_wait_for_a_bulk_group():
     commits = group_commit.GroupCommit(Mock(), Mock())
-    due_us = partial(commits.release_if_due, 0, has_backlog=True, quiet_us=0)
+    due_us = partial(commits.release_if_due, 0, has_backlog=True, quiet_us=0, hold_us=HOLD_US_MAX)
     commits.submit([Mock()] * 64, Mock(), 0)
     assert due_us() == group_commit.BULK_HOLD_US_MAX
     commits.submit([Mock()], Mock(), 0)

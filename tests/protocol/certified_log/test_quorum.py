@@ -46,7 +46,11 @@ def change(config, given):
     changes = [(CHANGES[kind], peer) for kind, peer in re.findall(r"\b([vlr])([1-9]\d*)", given)]
     if given.startswith("leave-joint"):
         return config.leave_joint()
-    return config.simple(changes) if given.startswith("simple") else config.enter_joint(changes)
+    return (
+        config.simple(changes)
+        if given.startswith("simple")
+        else config.enter_joint(changes, faults=0)
+    )
 
 
 def test_membership_change_vectors():

@@ -10,7 +10,7 @@ import pytest
 from hive.protocol import events as ev
 from hive.protocol.config import PeerConfig
 from hive.protocol.discovery.messages import Find, Store, encode_message
-from hive.protocol.limits.rate_limits import FULL_HEALTH, BudgetConfig, Budgets
+from hive.protocol.limits.rate_limits import FULL_HEALTH, BudgetConfig
 from hive.protocol.machine import Verify
 from hive.protocol.membership.messages import (
     SIGNED_LABEL,
@@ -26,6 +26,7 @@ from hive.wire import merkle
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import PeerId
 from simulations.peers.world.federation import Federation
+from tests.support.protocol.builders import make_budgets
 from tests.support.protocol.peer_federation import found, key
 from tests.support.protocol.peer_world import Node, World
 
@@ -176,7 +177,9 @@ def accused(world: World, accuser: Node, subject: Node) -> bytes:
 def test_a_refutation_is_accepted_from_a_peer_without_budget() -> None:
     world, nodes = met()
     for node in nodes:
-        node.peer.core.budgets = Budgets(BudgetConfig(verifications_per_second=1, burst_seconds=1))
+        node.peer.core.budgets = make_budgets(
+            BudgetConfig(verifications_per_second=1, burst_seconds=1)
+        )
     accuser, subject, other = nodes
     for _ in range(3):
         for node in (subject, other):

@@ -32,6 +32,7 @@ from hive.trust.envelope import Signed
 from hive.trust.records import AgentRecord
 from hive.wire.clock import SECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import Inception, PeerId, digest, peer_id
+from tests.support.protocol.builders import make_providers
 from tests.support.protocol.peer_federation import found
 from tests.support.protocol.peer_world import Node, World
 
@@ -253,7 +254,7 @@ def test_peers_with_too_many_namespaces_advertise_different_subsets() -> None:
     world.run(60)
     provided = one.peer.directories.main.providers.provided
     assert len(provided) == 6
-    other = Providers(
+    other = make_providers(
         two.peer.core,
         ProviderConfig(provided_max=6),
         two.peer.handshakes,
@@ -313,7 +314,7 @@ def provider(node: int, org: bytes) -> FoundRecord:
 
 def test_one_organisation_that_claims_every_name_hides_no_other_holder() -> None:
     _, _, reader, _ = pair()
-    providers = Providers(
+    providers = make_providers(
         reader.peer.core,
         ProviderConfig(),
         reader.peer.handshakes,
@@ -329,7 +330,7 @@ def test_one_organisation_that_claims_every_name_hides_no_other_holder() -> None
 def test_a_provider_that_did_not_help_ranks_after_an_untried_one() -> None:
     _, _, reader, _ = pair()
     config = ProviderConfig()
-    providers = Providers(
+    providers = make_providers(
         reader.peer.core, config, reader.peer.handshakes, EVERYBODY, reader.peer.directories.main
     )
     holders = [provider(number, b"h") for number in range(2 * config.holders_max)]

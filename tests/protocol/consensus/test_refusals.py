@@ -16,6 +16,7 @@ from hive.protocol.certified_log.reconfiguration import VoterKey
 from hive.protocol.certified_log.storage import Storage
 from hive.protocol.consensus.messages import Slot, Update
 from hive.protocol.consensus.service import Propose
+from hive.protocol.state.formats import Formats
 from simulations.peers.governance.charters import charter
 from simulations.peers.world.federation import found, key
 from tests.protocol.consensus.consensus_world import Governed
@@ -82,7 +83,12 @@ def test_short_and_forged_certificates_are_refused(hive, log):
 
 
 def test_a_snapshot_must_match_a_certified_checkpoint(log):
-    ledger = Ledger(Storage(log.core.reader), log.core.trust)
+    ledger = Ledger(
+        Storage(log.core.reader),
+        log.core.trust,
+        formats=Formats(),
+        on_abandon=lambda first, last: None,
+    )
     ledger.adopt(log.ledger.position.charter[0])
     checkpoint = log.entry(log.ledger.position.checkpoint)
     state = log.ledger.stored_snapshot().to_body()

@@ -129,7 +129,9 @@ class World(QueueHarness[Resident]):
         contact = make_contact(index, org_name, name)
         inception, org, _ = identity(name or f"peer {index}", org_name or f"org {index // 2}")
         stream = Stream(self._seed, "discovery", contact.peer)
-        machine = Discovery(contact.peer, self.config, self.book, stream)
+        machine = Discovery(
+            contact.peer, self.config, self.book, stream, contact_of=lambda peer: None
+        )
         resident = Resident(index, inception, org, contact, machine)
         self.residents[contact.peer] = resident
         self.book.orgs[inception] = org

@@ -126,7 +126,7 @@ def test_disjoint_paths_find_the_nearest_honest_peer() -> None:
 def lookup_at(target: bytes = bytes(20), *, network_bits: int = 8) -> tuple[Lookup, PeerId]:
     own = make_contact(0).peer
     start = make_contact(1)
-    lookup = Lookup(target, own, [start], 1, network_bits, CONFIG)
+    lookup = Lookup(target, own, [start], 1, network_bits, CONFIG, thoroughness=None)
     (candidate,) = lookup.next_queries(0)
     assert candidate.id == start.peer
     return lookup, start.peer

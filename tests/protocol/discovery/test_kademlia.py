@@ -188,7 +188,7 @@ def test_defect_4_neighbours_are_complete_at_two_hundred_contacts() -> None:
     for index in range(300, 340):
         target = make_contact(index)
         truth = sorted(held.values(), key=target.distance_to)[:20]
-        assert table.find_neighbors(target) == truth
+        assert table.find_neighbors(target, k=20) == truth
 
 
 # Defect 5: known peers kept their old position and address, and keys were hashed twice.

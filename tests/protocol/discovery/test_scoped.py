@@ -36,7 +36,9 @@ class Divided(World):
         self.scope = Scope(("eu",), self.regions.get)
         for one in self.people:
             stream = Stream(bytes([seed]), "scoped", one.peer)
-            one.machine = ScopedDiscovery(one.peer, self.config, self.book, stream, self.scope)
+            one.machine = ScopedDiscovery(
+                one.peer, self.config, self.book, stream, self.scope, contact_of=lambda peer: None
+            )
         for one in self.people[:met_count]:
             for other in self.people[: one.index]:
                 self.acquaint(one, other)

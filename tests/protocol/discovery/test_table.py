@@ -42,7 +42,9 @@ def test_neighbours_are_exactly_the_nearest_contacts_in_the_table(count: int) ->
     for _ in range(30):
         target = Node(stream.bits(160).to_bytes(20, "big"))
         truth = sorted(held, key=target.distance_to)[: CONFIG.k]
-        assert [one.peer for one in table.find_neighbors(target)] == [one.peer for one in truth]
+        assert [one.peer for one in table.find_neighbors(target, CONFIG.k)] == [
+            one.peer for one in truth
+        ]
 
 
 def test_known_contact_is_refreshed_in_order_and_address() -> None:

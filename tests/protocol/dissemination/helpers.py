@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from hive.protocol.dissemination import events
-from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.events import (
     DeltasStored,
     Effect,
@@ -20,7 +19,6 @@ from hive.protocol.dissemination.events import (
     StoredDelta,
     ViewEffect,
 )
-from hive.protocol.dissemination.flow import FlowPorts
 from hive.protocol.dissemination.messages import CELL, ID_BYTES, RING, Graft, IHave, Prune
 from hive.protocol.dissemination.views import PartialView
 from hive.protocol.limits.load_meter import SPACING_US_MAX, LoadMeter
@@ -34,6 +32,8 @@ from hive.wire.schema import label_of_untrusted
 from simulations.engine.topology import Topology, TopologyConfig, default_one_way_us
 from simulations.peers.components import gossip
 from simulations.peers.components.gossip_figures import SUPER_PEERS, CellsWorld
+from simulations.peers.components.standalone import standalone_disseminator
+from tests.support.protocol.builders import make_partial_view
 
 OWN, ALICE, BOB, CAROL = (PeerId(bytes([number]) * 20) for number in range(4))
 NAME = "acme/x"
@@ -77,7 +77,7 @@ class Bench:
         tree = replace(tree or TreeConfig(), probe_interval_us=probe_interval_us)
         config = DisseminationConfig(cell=ViewConfig(mesh_max=8 if is_mesh else 0), tree=tree)
         place = Place(b"org", "eu", CELL)
-        self.machine = Disseminator(config, OWN, place, ("",), may, seed)
+        self.machine = standalone_disseminator(config, OWN, place, ("",), may, seed)
         self.machine.handle(LevelsChanged({OWN: 1}), at())
         for peer in peers:
             self.link(peer, region, layer)
@@ -143,7 +143,7 @@ class Writer:
         self.count = 0
         self.meter = LoadMeter()
         place = events.Place(b"acme", "eu", CELL)
-        self.machine = Disseminator(
+        self.machine = standalone_disseminator(
             DisseminationConfig(),
             b"w" * 20,
             place,
@@ -151,7 +151,7 @@ class Writer:
             lambda peer, namespace, regions: namespace not in self.forbidden,
             b"seed",
             is_durable=lambda payload: payload.id not in self.uncommitted,
-            flow=FlowPorts(meter=self.meter),
+            meter=self.meter,
         )
         self.tell(events.MemberKnown(PEER, place))
         self.tell(events.LinkOpened(PEER, place))
@@ -273,7 +273,7 @@ def peer(number: int) -> PeerId:
 
 def crowded(config: ViewConfig, seed: bytes = b"seed") -> tuple[PartialView, set[PeerId]]:
     """Returns a view with four local and five remote members, and the set of the remote ones."""
-    view = PartialView(config, CELL, peer(0), HERE, Stream(seed, "view", peer(0)))
+    view = make_partial_view(config, CELL, peer(0), HERE, Stream(seed, "view", peer(0)))
     for number in range(1, 10):
         place = Place(bytes([number]), HERE.region if number < 5 else "far", CELL)
         view.handle(MemberKnown(peer(number), place), NOW)

@@ -39,7 +39,7 @@ def test_a_relay_gains_no_time_by_its_own_large_writes_or_by_invented_ids():
     node.wait()
     node.wait()
     assert node.sent(WantPushes) == [WantPushes(withheld)]
-    assert not node.machine.tree.missing.has_old(node.now_us)
+    assert not node.machine.tree.missing.has_old(node.now_us, is_busy=False)
 
 
 @pytest.mark.parametrize(

@@ -7,13 +7,14 @@ from itertools import permutations
 import pytest
 
 from hive.protocol.dissemination import events as ev
-from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.messages import CELL, RING, Neighbour, NeighbourReply
-from hive.protocol.dissemination.views import AS_OUTLOOK, PartialView
+from hive.protocol.dissemination.views import AS_OUTLOOK
 from hive.protocol.machine import Received, Ticked
 from hive.protocol.settings.dissemination import DisseminationConfig, ViewConfig
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.randomness import Stream
+from simulations.peers.components.standalone import standalone_disseminator
+from tests.support.protocol.builders import make_partial_view
 
 STEP_US = SECOND_US // 4
 
@@ -27,7 +28,7 @@ class Views:
         Stream(b"seed", "ids").shuffle(self.peers)
         self.places, self.layer = dict(zip(self.peers, places, strict=True)), layer
         self.views = {
-            x: PartialView(config, layer, x, self.place(x, x), Stream(b"seed", "view", x))
+            x: make_partial_view(config, layer, x, self.place(x, x), Stream(b"seed", "view", x))
             for x in self.peers
         }
         self.links, self.no_streams, self.queue, self.now_us = set(), set(), deque(), 1
@@ -144,7 +145,9 @@ def test_each_cluster_and_each_region_is_connected_by_itself():
 def test_a_stream_that_opened_before_its_peer_joined_the_ring_counts_there():
     own, other, now = bytes(20), bytes([1]) * 20, Now(1, 1)
     here = ev.Place(b"acme", "eu", CELL)
-    machine = Disseminator(DisseminationConfig(), own, here, ("",), lambda *_: True, b"seed")
+    machine = standalone_disseminator(
+        DisseminationConfig(), own, here, ("",), lambda *_: True, b"seed"
+    )
     machine.handle(ev.LinkPinned(other, True), now)
     machine.handle(ev.LinkOpened(other, here), now)
     machine.handle(ev.MemberKnown(other, replace(here, layer=RING)), now)

@@ -19,11 +19,12 @@ from hive.protocol.settings.dissemination import ViewConfig
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.randomness import Stream
 from tests.protocol.dissemination.helpers import HERE, NOW, crowded, later, peer
+from tests.support.protocol.builders import make_partial_view
 
 
 def mesh() -> PartialView:
     own = peer(0)
-    view = PartialView(ViewConfig(), CELL, own, HERE, Stream(b"seed", "view", own))
+    view = make_partial_view(ViewConfig(), CELL, own, HERE, Stream(b"seed", "view", own))
     assert list(view.handle(MemberKnown(peer(1), HERE), NOW)) == [LinkWanted(peer(1))]
     assert list(view.handle(LinkOpened(peer(1), HERE), NOW)) == []
     return view

@@ -39,7 +39,9 @@ class BusyGate(Gate):
 
     def writes(self, delta: Delta, token: int) -> None:
         """Submits a local delta under `token`."""
-        self._perform(self.ingress.arrive_own((alone(delta),), Token(token), self.now()))
+        self._perform(
+            self.ingress.arrive_own((alone(delta),), Token(token), self.now(), stage=None)
+        )
 
     def go_on(self) -> list[SignReceipt]:
         """Answers all outstanding requests, and returns the receipt signing requests."""

@@ -98,7 +98,13 @@ def test_records_with_unknown_signers_evict_only_those_from_the_same_organisatio
 
 def record_sync(peer, config):
     return RecordSync(
-        peer.core, config, peer.write_queue, peer.freshness_gossip, lambda *_: None, lambda *_: []
+        peer.core,
+        config,
+        peer.write_queue,
+        peer.freshness_gossip,
+        lambda *_: None,
+        lambda *_: [],
+        listed=lambda ids, sender: None,
     )
 
 

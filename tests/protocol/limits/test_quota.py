@@ -26,6 +26,7 @@ from tests.protocol.peer_history import (
     revoked,
     tell,
 )
+from tests.support.protocol.builders import make_storage_quotas
 from tests.support.protocol.peer_federation import EU, found
 from tests.support.protocol.peer_world import World
 
@@ -65,10 +66,10 @@ def test_usage_is_the_same_after_a_restart() -> None:
     shares = node.peer.core.quotas
     before = [(org, vars_of(count)) for org, count in shares.totals()]
     assert node.store.meta("shares") is not None
-    again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
+    again = make_storage_quotas(QuotaConfig(), node.peer.core.trust.org_of)
     again.recover(node.store)
     assert [(org, vars_of(count)) for org, count in again.totals()] == before
-    afresh = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
+    afresh = make_storage_quotas(QuotaConfig(), node.peer.core.trust.org_of)
     node.store._meta.clear()
     afresh.recover(node.store)
     assert [(org, vars_of(count)) for org, count in afresh.totals()] == before
@@ -77,7 +78,7 @@ def test_usage_is_the_same_after_a_restart() -> None:
 def test_a_start_that_recounts_many_rows_saves_a_checkpoint() -> None:
     world, node, agent = alone(QuotaConfig())
     written(world, node, agent, 10)
-    quotas = StorageQuotas(QuotaConfig(snapshot_every_count=4), node.peer.core.trust.org_of)
+    quotas = make_storage_quotas(QuotaConfig(snapshot_every_count=4), node.peer.core.trust.org_of)
     quotas.load(node.store)
     writes = quotas.snapshot(node.store)
     assert writes
@@ -97,7 +98,7 @@ def test_freed_space_stays_free_after_a_restart() -> None:
     ):
         world.forget(node, agent, *(held.delta.id for held in targets))
         world.run(3)
-        again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
+        again = make_storage_quotas(QuotaConfig(), node.peer.core.trust.org_of)
         again.recover(node.store)
         before = [(org, vars_of(count)) for org, count in node.peer.core.quotas.totals()]
         assert [(org, vars_of(count)) for org, count in again.totals()] == before
@@ -117,7 +118,7 @@ def test_late_bodies_and_truncated_logs_are_counted_once_after_a_restart() -> No
     assert node.store.meta("shares") is not None
     for message in (Deltas((deltas[0].to_bytes(),)), Records((revoked(acme, agent).to_bytes(),))):
         tell(world, node, [message])
-        again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
+        again = make_storage_quotas(QuotaConfig(), node.peer.core.trust.org_of)
         again.recover(node.store)
         assert again.totals() == node.peer.core.quotas.totals()
     assert node.peer.core.quotas.totals()[0][1].bytes_count == 0
@@ -277,7 +278,7 @@ def test_the_quota_applies_to_void_deltas_that_become_live() -> None:
     assert 8_000 <= sum(len(each.delta.body) for each in held) <= 30_000
     ((_, count),) = node.peer.core.quotas.totals()
     assert count.bytes_count == sum(size_of(each.delta) for each in held)
-    again = StorageQuotas(QuotaConfig(), node.peer.core.trust.org_of)
+    again = make_storage_quotas(QuotaConfig(), node.peer.core.trust.org_of)
     again.recover(node.store)
     assert again.totals() == node.peer.core.quotas.totals()
 

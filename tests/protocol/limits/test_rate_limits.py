@@ -16,6 +16,7 @@ from hive.protocol.messages import Deltas, Records, StatementsWanted, WantRecord
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import Inception, PeerId, peer_id
 from tests.protocol.peer_history import AT_MS, HOUR_MS, PEERS, log, observer, pen, tell
+from tests.support.protocol.builders import make_budgets
 from tests.support.protocol.inspection import account_count
 from tests.support.protocol.peer_federation import US, found
 from tests.support.protocol.peer_world import Node, World
@@ -56,7 +57,7 @@ def paid(budgets: Budgets, who: PeerId, now: MonotonicUs, count: int = 100) -> i
 
 def test_each_kind_of_token_limits_its_own_cost_and_refills() -> None:
     for cost, most in (((100, 0, 0), 10), ((0, 1, 0), 10), ((0, 0, 1), 5)):
-        budgets = Budgets(POOR)
+        budgets = make_budgets(POOR)
         size, checks, asks = cost
         taken = [budgets.pay(peer(1), size, checks, at(1), requests=asks) for _ in range(50)]
         assert taken.count(None) == most
@@ -68,7 +69,7 @@ def test_many_peers_of_one_organisation_cost_no_more_than_its_share() -> None:
     """Threat (hostile organisation): Sybil floods.
     Defence: Rate limits per peer, organisation and subnet.
     """
-    budgets = Budgets(POOR)
+    budgets = make_budgets(POOR)
     for number in range(20):
         place(budgets, peer(number), ACME, f"10.0.{number}.0/24")
     place(budgets, peer(99), BELL, "10.1.0.0/24")
@@ -80,7 +81,7 @@ def test_many_peers_of_one_organisation_cost_no_more_than_its_share() -> None:
 
 
 def test_many_organisations_in_one_subnet_cost_no_more_than_its_share() -> None:
-    budgets = Budgets(POOR)
+    budgets = make_budgets(POOR)
     for number in range(20):
         org = Inception(number.to_bytes(32, "big"))
         place(budgets, peer(number), org, "10.0.0.0/24")
@@ -89,7 +90,7 @@ def test_many_organisations_in_one_subnet_cost_no_more_than_its_share() -> None:
 
 
 def test_replies_are_charged_by_size_and_debt_delays_requests() -> None:
-    budgets = Budgets(POOR)
+    budgets = make_budgets(POOR)
     assert budgets.pay(peer(1), 10, 1, at(1), requests=1) is None
     budgets.served(peer(1), 5_000, at(1))
     assert budgets.pay(peer(1), 10, 1, at(2), requests=1) is Lack.OVER_BUDGET
@@ -98,7 +99,7 @@ def test_replies_are_charged_by_size_and_debt_delays_requests() -> None:
 
 
 def test_a_faulty_peer_is_banned_for_a_limited_time() -> None:
-    budgets = Budgets(BudgetConfig())
+    budgets = make_budgets(BudgetConfig())
     for _ in range(30):
         budgets.blame(peer(1), at(1))
     assert budgets.newly_shunned() == [peer(1)]
@@ -112,7 +113,7 @@ def test_a_faulty_peer_is_banned_for_a_limited_time() -> None:
 
 
 def test_health_and_tokens_recover_while_a_peer_stays_active() -> None:
-    budgets = Budgets(BudgetConfig(requests_per_second=50))
+    budgets = make_budgets(BudgetConfig(requests_per_second=50))
     for _ in range(10):
         budgets.blame(peer(1), at(1))
     while budgets.pay(peer(1), 1, 0, at(1), requests=1) is None:
@@ -125,7 +126,7 @@ def test_health_and_tokens_recover_while_a_peer_stays_active() -> None:
 
 
 def test_a_hostile_organisation_does_not_starve_another_in_its_subnet_by_faults() -> None:
-    budgets = Budgets(BudgetConfig())
+    budgets = make_budgets(BudgetConfig())
     place(budgets, peer(0), BELL, "10.0.0.0/24")
     for number in range(1, 100):
         place(budgets, peer(number), ACME, "10.0.0.0/24")
@@ -135,7 +136,7 @@ def test_a_hostile_organisation_does_not_starve_another_in_its_subnet_by_faults(
 
 
 def test_one_bad_peer_does_not_starve_its_organisation_or_subnet() -> None:
-    budgets = Budgets(BudgetConfig())
+    budgets = make_budgets(BudgetConfig())
     for number in (1, 2):
         place(budgets, peer(number), ACME, "10.0.0.0/24")
     for second in range(1, 1_000):
@@ -145,7 +146,7 @@ def test_one_bad_peer_does_not_starve_its_organisation_or_subnet() -> None:
 
 
 def test_a_penalised_peers_account_is_not_evicted() -> None:
-    budgets = Budgets(BudgetConfig(peer_count_max=8))
+    budgets = make_budgets(BudgetConfig(peer_count_max=8))
     for _ in range(30):
         budgets.blame(peer(0), at(1))
     for number in range(1, 100):
@@ -155,7 +156,7 @@ def test_a_penalised_peers_account_is_not_evicted() -> None:
 
 
 def test_rate_limit_state_is_dropped_once_a_peer_has_recovered() -> None:
-    budgets = Budgets(POOR)
+    budgets = make_budgets(POOR)
     for number in range(50):
         org = ACME if number else BELL
         place(budgets, peer(number), org, f"10.0.{number}.0/24")
@@ -186,7 +187,7 @@ def test_rate_limit_state_is_dropped_once_a_peer_has_recovered() -> None:
 def test_no_sequence_of_charges_exceeds_burst_plus_refill(
     history: list[tuple[int, str, int, int]],
 ) -> None:
-    budgets = Budgets(BudgetConfig(peer_count_max=64, **_without_presets()))
+    budgets = make_budgets(BudgetConfig(peer_count_max=64, **_without_presets()))
     now, spent = 0, 0
     for number, act, amount, pause_us in history:
         now += pause_us

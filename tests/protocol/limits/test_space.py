@@ -7,13 +7,14 @@ from hive.protocol.limits.space import IndexUsage, Resource, Space
 from hive.protocol.ports import Usage
 from hive.wire.ids import Inception
 from tests.protocol.limits.helpers import alone, written
+from tests.support.protocol.builders import make_storage_quotas
 
 
 def test_a_filling_store_refuses_only_the_organisation_above_its_share() -> None:
     """Threat (hostile organisation): Filling the store.
     Defence: Quotas cover deltas, forgets and records; each organisation has a reserved share.
     """
-    shares = StorageQuotas(QuotaConfig(reserved_permille=250), lambda leaf: None)
+    shares = make_storage_quotas(QuotaConfig(reserved_permille=250), lambda leaf: None)
     world, node, agent = alone(QuotaConfig())
     written(world, node, agent, 1)
     (head,) = node.store.heads("commons/notes")
@@ -54,6 +55,6 @@ def test_a_full_search_index_still_admits_forgets() -> None:
 
 
 def test_an_organisation_alone_has_the_whole_store() -> None:
-    shares = StorageQuotas(QuotaConfig(), lambda leaf: None)
+    shares = make_storage_quotas(QuotaConfig(), lambda leaf: None)
     shares.observe(Usage(90_000, 100_000), 1)
     assert shares.guaranteed_bytes == 100_000

@@ -5,13 +5,13 @@ from __future__ import annotations
 from hive.protocol.machine import Received, Send, Sign, Ticked, Verify
 from hive.protocol.membership.events import Joined, MemberDied
 from hive.protocol.membership.messages import Gossip, Signed, Standing, message_from_untrusted
-from hive.protocol.membership.swim import Swim
 from hive.protocol.settings.membership import SwimConfig
 from hive.protocol.state.place import Place
 from hive.wire.ids import PeerId
 from simulations.engine.harness import LockstepHarness
 from tests.protocol.membership.hierarchy_network import HierarchyNetwork
 from tests.protocol.membership.membership_network import SECOND, Identity, Network
+from tests.support.protocol.builders import make_swim
 
 PEERS = [PeerId(bytes([number]) * 20) for number in range(250)]
 
@@ -34,7 +34,7 @@ class Lone(LockstepHarness):
         self.others = [
             Identity.named(name, f"org{number % orgs}") for number, name in enumerate(names)
         ]
-        self.swim = self.machine = Swim(config, self.own.introduction, seed=b"seed")
+        self.swim = self.machine = make_swim(config, self.own.introduction, seed=b"seed")
         self.sent: list[tuple[object, object]] = []
         self.signs: list[Sign] = []
         self.news: list[object] = []

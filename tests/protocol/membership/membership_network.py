@@ -40,6 +40,7 @@ from hive.wire.clock import MonotonicUs, Now, WallUs
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream
 from simulations.engine.harness import QueueHarness
+from tests.support.protocol.builders import make_swim
 
 SECOND = 1_000_000
 
@@ -185,7 +186,7 @@ class Network(NamedNodes):
             for member in members:
                 view.put(member)
             self._start(
-                identity, Swim(self.config, identity.introduction, seed=self.seed, view=view)
+                identity, make_swim(self.config, identity.introduction, seed=self.seed, view=view)
             )
 
     def introduce(self, name: str, to: str) -> None:

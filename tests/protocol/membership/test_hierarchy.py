@@ -258,7 +258,9 @@ def test_a_node_that_moves_to_another_cell_loses_its_old_seat() -> None:
     peer = network.nodes[first].identity.peer
     for name, node in network.nodes.items():
         if name != first:
-            assert (peer in node.hierarchy.cell_peers()) == (name[0] == "0"), name
+            assert (peer in node.hierarchy.cell_peers(node.hierarchy.place)) == (name[0] == "0"), (
+                name
+            )
             assert peer not in node.hierarchy.super_peers(CELLS[1]), name
             assert node.hierarchy.place_of(peer) == CELLS[0], name
     mates = [node.hierarchy for name, node in network.nodes.items() if name[0] == "0"]

@@ -32,6 +32,7 @@ from hive.protocol.membership.swim import Swim
 from hive.protocol.settings.membership import SwimConfig
 from tests.protocol.membership.helpers import LAN, all_see, cell, deaths, tell
 from tests.protocol.membership.membership_network import SECOND, Identity, Network, now_at
+from tests.support.protocol.builders import make_swim
 
 # Joins and failures.
 
@@ -198,7 +199,7 @@ def test_a_stalled_node_worsens_its_own_health_and_accuses_nobody() -> None:
 
 def lone(*known: Identity) -> Swim:
     own = Identity.named("own")
-    swim = Swim(LAN, own.introduction, seed=b"seed")
+    swim = make_swim(LAN, own.introduction, seed=b"seed")
     swim.handle(Ticked(), now_at(0))
     for identity in known:
         swim.handle(Joined(identity.introduction), now_at(0))
@@ -260,7 +261,7 @@ def test_an_early_tick_does_nothing() -> None:
 
 def test_a_full_cell_refuses_further_members() -> None:
     own = Identity.named("own")
-    swim = Swim(SwimConfig(members_max=3), own.introduction, seed=b"seed")
+    swim = make_swim(SwimConfig(members_max=3), own.introduction, seed=b"seed")
     for number in range(5):
         swim.handle(Joined(Identity.named(f"p{number}").introduction), now_at(0))
     assert len(swim.view) == 3
@@ -270,7 +271,7 @@ def test_a_full_cell_refuses_further_members() -> None:
 
 def test_pending_verifications_are_bounded() -> None:
     own, known = Identity.named("own"), Identity.named("known")
-    swim = Swim(SwimConfig(verifications_max=4), own.introduction, seed=b"seed")
+    swim = make_swim(SwimConfig(verifications_max=4), own.introduction, seed=b"seed")
     swim.handle(Joined(known.introduction), now_at(0))
     verifies = 0
     for incarnation in range(1, 20):

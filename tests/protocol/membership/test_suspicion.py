@@ -65,7 +65,7 @@ def test_a_cell_too_small_for_confirmations_uses_the_shortest_timeout() -> None:
 
 
 def test_a_shortened_timeout_is_measured_from_the_start_of_the_suspicion() -> None:
-    timers = Suspicions()
+    timers = Suspicions(ask_us=0)
     timers.begin(A, 0, 2 * SECOND, 6, 3)
     timers.confirm(A, 3)
     assert timers.deadline == 2 * SECOND
@@ -96,7 +96,7 @@ def test_an_expired_timer_causes_no_rechecks() -> None:
 
 
 def test_a_cancelled_suspicion_never_expires() -> None:
-    timers = Suspicions()
+    timers = Suspicions(ask_us=0)
     timers.begin(A, 0, SECOND, 6, 0)
     timers.begin(B, 0, SECOND, 6, 0)
     timers.cancel(A)

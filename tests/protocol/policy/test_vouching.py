@@ -9,6 +9,7 @@ from hive.policy.epochs import FIRST_EPOCH, UNKNOWN_EPOCH
 from hive.protocol.certified_log.members import Roster
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.policy.vouching import Vouching, vouched_epoch
+from hive.trust.offline_recall import RECALL_DAYS
 from tests.protocol.policy.helpers import FROZEN, code, revoke
 from tests.protocol.policy.test_policy import PLACE
 from tests.support.policy.policy_world import Governed
@@ -21,7 +22,9 @@ def world():
 
 def sign(world, issuer, name="acme-new"):
     peer = issuer.peer
-    vouching = Vouching(peer.core, peer.listed, is_copy=peer.governance.log.is_copy)
+    vouching = Vouching(
+        peer.core, peer.listed, is_copy=peer.governance.log.is_copy, recall_days=RECALL_DAYS
+    )
     now = world.now(issuer)
     place = replace(PLACE, storage_backends=vouching.tagged(("lmdb",), now.wall_us // 1000))
     record = world.federation.orgs["acme"].node(name, place, now.wall_us // 1000)

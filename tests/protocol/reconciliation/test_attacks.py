@@ -35,6 +35,7 @@ from hive.wire.clock import HOUR_US, SECOND_US, MonotonicUs
 from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
+from simulations.peers.components.standalone import standalone_reconciler_ports
 from tests.protocol.reconciliation.helpers import chain
 from tests.support.protocol.reconciliation_world import (
     Replica,
@@ -62,6 +63,7 @@ class Victim:
             lambda peer, namespace: True,
             Stream(b"seed", "reconcile", self.replica.id),
             self._charge,
+            ports=standalone_reconciler_ports(),
         )
         self.world = World(self.replica)
         self.world.feed(self.replica, PeerConnected(LIAR))

@@ -6,10 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from hive.protocol.limits.load_state import Load
 from hive.protocol.machine import Received
 from hive.protocol.reconcile_events import ReconcileRequested
 from hive.protocol.reconciliation.events import PeerConnected
 from hive.protocol.reconciliation.fetcher import Fetcher, Gap
+from hive.protocol.reconciliation.holds import Holds
 from hive.protocol.reconciliation.messages import (
     HeadEntry,
     Heads,
@@ -21,6 +23,7 @@ from hive.protocol.reconciliation.messages import (
 )
 from hive.protocol.reconciliation.replica import ALL_SLOTS
 from hive.protocol.settings.reconciliation import ReconciliationConfig
+from hive.protocol.state.stalls import Stalls
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from tests.protocol.reconciliation.bounds_helpers import NOTES, STRANGER, chain
@@ -32,7 +35,12 @@ RELAY, HONEST = b"r" * 20, b"h" * 32
 @pytest.mark.parametrize(("flooded", "log_count"), [("evil/x", 50), ("commons/x", 1)])
 def test_a_short_log_is_fetched_in_the_second_request(flooded, log_count):
     heads = {}
-    fetcher = Fetcher(ReconciliationConfig(), SimpleNamespace(head=heads.get, at=lambda *_: None))
+    fetcher = Fetcher(
+        ReconciliationConfig(),
+        SimpleNamespace(head=heads.get, at=lambda *_: None),
+        stalls=Stalls(),
+        holds=Holds(lambda namespace: Load.QUIET, {}),
+    )
     for number in range(log_count):
         fetcher.add(RELAY, Gap(flooded, bytes([number]) * 32, 1, 10**6, b""), 0)
     fetcher.add(RELAY, Gap("commons/x", HONEST, 1, 1, b""), 0)

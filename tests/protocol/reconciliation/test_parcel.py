@@ -20,7 +20,7 @@ def written(agent: str, count: int, together: int = 64) -> list[Delta]:
 
 def given(deltas: list[Delta], allowance: int = 1 << 30) -> tuple[list[int], list[Delta], Parcel]:
     """Packs the deltas. Returns the count per envelope, the unpacked deltas and the parcel."""
-    parcel = Parcel(ReconciliationConfig(), allowance)
+    parcel = Parcel(ReconciliationConfig(), allowance, org_of=lambda header: b"")
     for number, delta in enumerate(deltas):
         if not parcel.add(Held(number, delta, State.LIVE)):
             break

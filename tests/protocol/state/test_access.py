@@ -6,8 +6,8 @@ from hive.policy.decisions import ALLOW, DENY
 from hive.policy.model import Policy
 from hive.policy.rules import CapabilityRules
 from hive.policy.table import PolicyTable, Version
-from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.contacts import Contacts
+from tests.support.protocol.builders import make_access_policy
 from tests.support.protocol.ingress_gate import START_MS, Gate
 
 
@@ -30,6 +30,6 @@ def test_a_reader_grant_does_not_widen_the_rights_of_a_restricted_agent(readers,
     policy = Policy(namespace="acme/plans", org_ids=orgs, holders=tuple(orgs), readers=readers)
     policies = PolicyTable([Version(2, policy, 1)])
     contacts = Contacts(gate.own, lambda peer: None)
-    access = AccessPolicy(contacts, gate.trust, CapabilityRules({}), policies, bool)
+    access = make_access_policy(contacts, gate.trust, CapabilityRules({}), policies, bool)
     assert access.decide_recall(agent, "acme/plans", START_MS).effect == effect
     assert access.decide_recall(agent, "acme/other", START_MS).effect == DENY

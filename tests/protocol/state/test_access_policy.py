@@ -13,6 +13,7 @@ from hive.policy.rules import CapabilityRules
 from hive.policy.table import PolicyTable, Version
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.contacts import Contacts
+from tests.support.protocol.builders import make_access_policy
 from tests.support.protocol.ingress_gate import START_MS, Gate
 
 NAMES = [
@@ -47,7 +48,7 @@ def random_access(gate, chance):
     policies.retired |= {chance.choice(NAMES): None}
     residency = {name: chance.choice([("us",), ("eu", "us")]) for name in chance.sample(NAMES, 3)}
     contacts = Contacts(gate.own, lambda peer: None)
-    access = AccessPolicy(contacts, gate.trust, CapabilityRules(residency), policies, bool)
+    access = make_access_policy(contacts, gate.trust, CapabilityRules(residency), policies, bool)
     access.rules.signed_regions = dict.fromkeys(chance.sample(NAMES, 4), ("us",))
     return access
 

@@ -138,7 +138,14 @@ def test_unchanged_namespaces_are_not_rescanned_after_cache_eviction() -> None:
         for delta in chain_of(pen_of(1, name), [memory("x")] * 9):
             replica.admit(delta)
     cached = Digests(replica.store, 2)
-    eyes = Eyes(replica.store, lambda peer, namespace: True, cached)
+    eyes = Eyes(
+        replica.store,
+        lambda peer, namespace: True,
+        cached,
+        is_standing=lambda proof: True,
+        prefixes_for=lambda peer: ("",),
+        view_key=lambda peer: None,
+    )
     root = finish(eyes.refresh(peer(2)), cached.slice)
     spent = cached.slice.spent_count
     assert finish(eyes.refresh(peer(2)), cached.slice) == root

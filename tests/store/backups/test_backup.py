@@ -36,6 +36,7 @@ from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from hive.store.lock import StoreInUse
 from hive.wire.codec import encode
 from hive.wire.ids import DeltaId, RecordId, digest
+from tests.support.protocol.builders import make_storage_quotas
 from tests.support.store.store_deltas import (
     chain_name,
     chain_of,
@@ -190,7 +191,9 @@ def test_forgotten_bodies_do_not_count_towards_the_quota_after_a_restore(
 
 def shares_in(store: LmdbStore) -> StorageQuotas:
     """The storage usage per organisation, as a node computes it at startup."""
-    shares = StorageQuotas(QuotaConfig(snapshot_every_count=1), lambda leaf: inception("acme"))
+    shares = make_storage_quotas(
+        QuotaConfig(snapshot_every_count=1), lambda leaf: inception("acme")
+    )
     shares.recover(store)
     return shares
 

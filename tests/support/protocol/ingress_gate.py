@@ -12,6 +12,8 @@ from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from hive.errors import HiveError
 from hive.memory.deltas.bodies import Body, ForgetBody, MemoryBody
 from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
@@ -24,6 +26,7 @@ from hive.policy.rules import CapabilityRules
 from hive.policy.table import PolicyTable
 from hive.protocol.ingress.checks import STEPS, Ingress
 from hive.protocol.ingress.deferred import DeferredConfig
+from hive.protocol.ingress.early_forgets import EarlyForgets
 from hive.protocol.ingress.outcomes import (
     DeltaRefused,
     DeltasAdmitted,
@@ -34,15 +37,16 @@ from hive.protocol.ingress.outcomes import (
 )
 from hive.protocol.ingress.pipeline import IngressPipeline
 from hive.protocol.ingress.verdicts import Arrival, IngressConfig, Step, View
-from hive.protocol.limits.quota import QuotaConfig, StorageQuotas
-from hive.protocol.limits.rate_limits import BudgetConfig, Budgets
+from hive.protocol.limits.quota import QuotaConfig
+from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.machine import Token, Verify
 from hive.protocol.ports import PutRecord
-from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.contacts import Contacts
 from hive.protocol.state.freshness import Freshness, FreshnessConfig
+from hive.protocol.state.hidden import HiddenDeltas
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
+from hive.protocol.state.watermarks import WatermarkCheck
 from hive.store.memory_store import MemoryStore
 from hive.trust.crypto.keys import SigningKey
 from hive.trust.envelope import Signed
@@ -54,6 +58,7 @@ from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, PeerId
 from simulations.peers.world.federation import FOUNDED_MS, Federation
 from simulations.peers.world.signatures import SignatureCache
+from tests.support.protocol.builders import make_access_policy, make_budgets, make_storage_quotas
 from tests.support.protocol.peer_federation import EU, found, key
 from tests.support.trust.statements import state_freshness
 
@@ -168,30 +173,44 @@ class Gate:
         for envelope in (*self.federation.records, self.node.to_bytes()):
             assert isinstance(self.trust.admit(envelope, START_MS), Admitted)
         self.own = SimpleNamespace(peer=bytes(32), org=self.node.record.org, region="eu")
+        access = make_access_policy(
+            Contacts(self.own, lambda peer: None),
+            self.trust,
+            self.law,
+            PolicyTable(),
+            lambda now: False,
+        )
         self.view = View(
             federation=self.federation.id,
-            access=AccessPolicy(
-                Contacts(self.own, lambda peer: None),
-                self.trust,
-                self.law,
-                PolicyTable(),
-                lambda now: False,
-            ),
+            access=access,
             config=IngressConfig(),
             trust=self.trust,
-            store=PendingStore(self.store),
-            budgets=Budgets(self.budget),
+            store=PendingStore(self.store, whole_count_max=65536),
+            budgets=make_budgets(self.budget),
             freshness=Freshness(FreshnessConfig(), self.trust),
             quarantine=Quarantine(),
-            quotas=StorageQuotas(self.quota, self.trust.org_of),
+            quotas=make_storage_quotas(self.quota, self.trust.org_of),
             epochs=OneEpoch(),
             durability=self.durability,
             sessions=lambda peer: peer == SENDER,
             writer_record=lambda: self.node.id,
+            may_write_stale=lambda namespace, now: False,
+            watermarks=WatermarkCheck(access, lambda *asked: pytest.fail("there is no policy")),
+            is_import=lambda sender: False,
         )
         counter = itertools.count(1)
         self.ingress = IngressPipeline(
-            Ingress(self.view, self.steps), DeferredConfig(), lambda: Token(next(counter))
+            Ingress(self.view, self.steps),
+            DeferredConfig(),
+            lambda: Token(next(counter)),
+            EarlyForgets(
+                self.view,
+                STEPS,
+                HiddenDeltas(),
+                on_added=lambda forget, sender: None,
+                on_hidden=lambda forgets: None,
+                follows=lambda namespace: True,
+            ),
         )
         self.verdicts = SignatureCache()
         self.outputs: list[Output] = []
@@ -266,7 +285,7 @@ class Gate:
     def submit_runs(self, *runs: Run) -> OwnConcluded:
         """Submits runs as local writes."""
         token = Token(10_000 + len(self.outputs))
-        self._perform(self.ingress.arrive_own(runs, token, self.now()))
+        self._perform(self.ingress.arrive_own(runs, token, self.now(), stage=None))
         return self.concluded[-1]
 
     def _perform(self, outputs: Sequence[Output]) -> None:

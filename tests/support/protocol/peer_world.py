@@ -18,7 +18,7 @@ from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Answer, Author, Command, Join, Recall, Subscribe
-from hive.protocol.config import PeerConfig, PeerPorts
+from hive.protocol.config import PeerConfig
 from hive.protocol.ingress.checks import STEPS
 from hive.protocol.ingress.verdicts import Step
 from hive.protocol.machine import Ticked, Verify
@@ -35,6 +35,7 @@ from hive.wire.ids import DeltaId, Inception, PeerId
 from simulations.engine.harness import QueueHarness
 from simulations.peers.world.federation import START_US, Federation, own_node, peer_record
 from simulations.peers.world.nodes import Custody
+from simulations.peers.world.ports import ports_without_node
 from simulations.peers.world.recall import answer_recall
 from simulations.peers.world.signatures import SignatureCache
 from tests.support.protocol.peer_federation import found, key
@@ -125,7 +126,7 @@ class World(QueueHarness[Node]):
         keys = Custody(*signers)
         own = own_node(record, boot)
         signed = peer_record(own, key(name), endpoint)
-        ports = PeerPorts(
+        ports = ports_without_node(
             reader=store,
             custody=keys,
             epochs=OneEpoch(),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from hive.memory.deltas.authoring import Draft, Pen, attach, compose
 from hive.memory.deltas.bodies import ForgetBody, MemoryBody
@@ -15,7 +15,6 @@ from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Deltas, Forks
 from hive.protocol.ports import Forget, PutBody, PutDelta, PutForget, PutFork, Truncate
 from hive.protocol.reconcile_events import Changed, ReconcileRequested
-from hive.protocol.reconciliation.config import ReconcilerPorts
 from hive.protocol.reconciliation.events import (
     Agreed,
     Effect,
@@ -32,6 +31,7 @@ from hive.wire.clock import Hlc, MonotonicUs, Now, WallUs
 from hive.wire.ids import DeltaId, Digest, FederationId, Inception, PeerId, RecordId
 from hive.wire.randomness import Stream
 from simulations.engine.harness import LockstepHarness
+from simulations.peers.components.standalone import standalone_reconciler_ports
 
 FEDERATION = FederationId(b"f" * 32)
 START_US = 1_800_000_000_000_000
@@ -92,7 +92,8 @@ class Replica:
             self.store,
             self.admissible,
             Stream(b"seed", "reconcile", self.id),
-            ports=ReconcilerPorts(view_key=self.view_key),
+            ports=replace(standalone_reconciler_ports(), view_key=self.view_key),
+            charge=lambda peer, checks, now_us: True,
         )
         self.news: list[Effect] = []
         self.fork_proofs = 0

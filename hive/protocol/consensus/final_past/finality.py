@@ -66,7 +66,7 @@ class Finality:
     """Compares the anchors with this node's store."""
 
     def __init__(
-        self, core: Core, index: AnchorIndex, members: Members, roots: AnchorRoots | None = None
+        self, core: Core, index: AnchorIndex, members: Members, roots: AnchorRoots
     ) -> None:
         self._core, self._index, self._members, self._roots = core, index, members, roots
         self._names = StoredNames(core)
@@ -110,13 +110,13 @@ class Finality:
     @property
     def frontier_ms(self) -> int:
         """The latest time for which `past` and `anchored` can answer."""
-        table = self._roots.table if self._roots else None
-        return table.frontier_ms if table and table.is_started else self._index.cursor.frontier_ms
+        table = self._roots.table
+        return table.frontier_ms if table.is_started else self._index.cursor.frontier_ms
 
     def _roots_at(self, at_ms: int) -> AnchorRoots | None:
         """The anchor roots, if they decide this time."""
         roots = self._roots
-        return roots if roots and roots.table.is_started and at_ms > roots.table.start_ms else None
+        return roots if roots.table.is_started and at_ms > roots.table.start_ms else None
 
     def _index_at(self, at_ms: int) -> LogCatalogue:
         roots = self._roots_at(at_ms)
@@ -159,7 +159,7 @@ class Finality:
         node that has departed.
         """
         roots, own = self._roots, self._core.own.inception
-        if roots is None or not roots.is_enabled:
+        if not roots.is_enabled:
             return self.anchored(head, INTEGER_MAX)
         path = path_of(self._core.federation, head.namespace)
         anchors = [

@@ -48,9 +48,8 @@ class UnanchoredLogs:
         core: Core,
         finality: Finality,
         owned: tuple[str, ...],
-        schedule: AnchorSchedule | None = None,
+        schedule: AnchorSchedule,
     ) -> None:
-        """Without a `schedule`, it is always this node's turn, and there is no back-off."""
         self._schedule = schedule
         self._core, self._finality, self.owned = core, finality, owned
         self._row = Row(0)
@@ -102,7 +101,7 @@ class UnanchoredLogs:
         """
         self._collect(now_us + patience_us, is_first=is_first)
         due: list[Head] = []
-        urgent = self._urgent if self._schedule is None or self._schedule.is_turn else {}
+        urgent = self._urgent if self._schedule.is_turn else {}
         is_complete = len(urgent) <= count_max
         watched = (
             x for x, watch in self._watched.items() if is_first or watch.check_at_us <= now_us
@@ -142,7 +141,7 @@ class UnanchoredLogs:
     def _is_back_off_over(self, head: Head) -> bool:
         """Starts or continues the back-off for a late log."""
         schedule, now, watch = self._schedule, self._core.now, self._watched[head.chain]
-        if schedule is None or now is None:
+        if now is None:
             return True
         since = schedule.confirmed_count if watch.late_since is None else watch.late_since
         self._watched[head.chain] = watch._replace(late_since=since)

@@ -37,7 +37,7 @@ class AnchorRoots(LiveRoots):
         branches: Branches,
         index: RootIndex,
         start_ms: Callable[[], int],
-        on_uncovered: Callable[[], None] = lambda: None,
+        on_uncovered: Callable[[], None],
     ) -> None:
         super().__init__(log.core, log.ledger, log.members, start_ms)
         self._on_uncovered = on_uncovered
