@@ -39,6 +39,7 @@ policy retire bell => bell
 policy retire home/unused =>
 org forget bell => no organisation named 'bell'
 retire desk => its nodes are
+upgrade =>
 repair --from . => contains no backup
 repair =>
 upgrade =>

@@ -25,12 +25,12 @@ _Wait = Annotated[int, Range(1, 600), "Seconds to wait for a governance log that
 
 
 class AbsentVoter(TypedDict):
-    """A voter that is not connected to this node."""
+    """A voter that is not connected to this node. Its `state` is `no_answer`."""
 
     name: str
     org: str
     node: str
-    state: Literal["no_answer"]
+    state: Literal["ready", "old_protocol", "no_answer"]
 
 
 class UpgradeStatus(TypedDict):

@@ -22,7 +22,10 @@ def test_a_change_outwaits_the_lease_of_a_node_that_is_cut_off(world):
     assert world.hits(world.us, "acme/x")
     world.heal()
     late = world.start("acme-late", "eu-north")
-    world.until(lambda: holds(world.eu, ids) and holds(late, ids))
+    # No anchor covers these writes, and the new policy refuses them, so their node keeps them.
+    world.until(lambda: set(world.us.peer.watermark_review.held) == set(ids))
+    assert all(world.us.store.cut_off(id).delta.body for id in ids)
+    world.run(15)
     assert code(world.write(late, "acme/x")) == "law_denied"
 
 
