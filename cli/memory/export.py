@@ -88,12 +88,12 @@ def export(
         else:
             parts = _parts(client, list(ids), namespace, children)
         first = next(parts)
-        if first.get("next") and str(output) == "-":
+        if first["next"] and str(output) == "-":
             raise DeltaTooLarge(
                 "the export does not fit in one bundle", hint="write to files instead: `-o FILE`"
             )
         below = first["below"]
-        made = [_written(output, first, int(bool(first.get("next"))))]
+        made = [_written(output, first, int(bool(first["next"])))]
         with reporting_progress(lambda: f"the export stopped after {made[-1]['file']}"):
             for number, part in enumerate(parts, 2):
                 made.append(_written(output, part, number))
@@ -175,7 +175,7 @@ def _parts(
     """Yields the bundles of an export."""
     made = client.call("bundle", ids=ids, namespace=namespace, children=children)
     yield made
-    while place := made.get("next"):
+    while place := made["next"]:
         made = client.call("bundle", namespace=namespace, children=children, place=place)
         yield made
 
@@ -189,6 +189,6 @@ def _written(output: Path, made: Mapping[str, Any], number: int) -> dict[str, An
         "file": str(file),
         "bytes": len(content),
         "count": made["count"],
-        "damaged": made.get("damaged", 0),
-        "residency": made.get("residency", {}),
+        "damaged": made["damaged"],
+        "residency": made["residency"],
     }

@@ -29,6 +29,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from hive.batches import batched
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.audit import ID_COUNT_MAX, Read, ReadsBody
 from hive.memory.deltas.authoring import Draft
@@ -234,8 +235,7 @@ def _in_bodies(reads: Sequence[Read]) -> Iterator[tuple[Read, ...]]:
     body: list[Read] = []
     size = 0
     for read in reads:
-        for at in range(0, len(read.ids) or 1, ID_COUNT_MAX):
-            ids = read.ids[at : at + ID_COUNT_MAX]
+        for ids in list(batched(read.ids, ID_COUNT_MAX)) or [()]:
             more = _READ_BYTES_MAX + len(ids) * (DIGEST_BYTES + 2)
             if size + more > BODY_BYTES_MAX - _READ_BYTES_MAX:
                 yield tuple(body)

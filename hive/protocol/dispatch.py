@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, assert_never
 
+from hive.batches import batched
 from hive.memory.deltas.run import Run
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.authoring import Authoring
@@ -173,8 +174,8 @@ class Dispatcher(Component):
                 effects += self._dispatch_one(output, now)
         # One request per author would exhaust this node's request budget at the sender.
         for sender, ids in missing.items():
-            for at in range(0, len(ids), WANTED_COUNT_MAX):
-                wanted = WantRecords(tuple(ids[at : at + WANTED_COUNT_MAX]))
+            for batch in batched(ids, WANTED_COUNT_MAX):
+                wanted = WantRecords(tuple(batch))
                 effects.append(SendFrame(sender, wanted.to_body()))
         return effects
 

@@ -19,6 +19,7 @@ from hive.api.erasure.rights import may_forget
 from hive.api.erasure.selection import Match, stored_in
 from hive.api.lookup import current_in, life_of
 from hive.api.memories.versions import version_ids
+from hive.batches import batched
 from hive.errors import ConfigError
 from hive.memory.deltas.authoring import OnConflict
 from hive.memory.deltas.bodies import REMOVED, Content, InvalidateBody
@@ -229,10 +230,10 @@ class ForgetFilter:
         memories = [
             held for held in await self._imported() if held.delta.header.kind in MEMORY_KINDS
         ]
-        for first in range(0, len(memories), SCAN_COUNT):
+        for batch in batched(memories, SCAN_COUNT):
             versions = {
                 version.delta.id: version
-                for held in memories[first : first + SCAN_COUNT]
+                for held in batch
                 if held.delta.id not in self._taken and held.state is not State.FORGOTTEN
                 for version in await stored_versions(self._call, held)
                 if _contains(self._needle, version)

@@ -28,6 +28,7 @@ from hive.api.calls.drafts import memory_draft
 from hive.api.calls.pacing import paced_map
 from hive.api.erasure.matching import Matcher
 from hive.api.erasure.receipts import is_erased, org_names
+from hive.batches import batched
 from hive.errors import ConfigError, MalformedFrame, NotPermitted
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.bodies import Content
@@ -263,8 +264,7 @@ async def send_request(
     await paced_map(matcher.fields, deltas)  # so that a split term then matches both its pieces
     has_term = await paced_map(lambda delta: is_scope or bool(matcher.fields(delta)), deltas)
     ranked = sorted(zip(has_term, deltas, strict=True), key=lambda each: not each[0])
-    for first in range(0, len(ranked), ENTRY_COUNT_MAX):
-        page = ranked[first : first + ENTRY_COUNT_MAX]
+    for page in batched(ranked, ENTRY_COUNT_MAX):
         entries = tuple(reference_to(delta) for _, delta in page)
         terms = tuple(_encrypt(term, delta) for is_key, delta in page[:KEY_COUNT_MAX] if is_key)
         text = "An erasure request: see `hive subject requests`."

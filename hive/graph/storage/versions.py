@@ -15,6 +15,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final, NamedTuple
 
+from hive.batches import batched
 from hive.graph.marks import MarkKind
 from hive.graph.storage.deltas import Deltas, intact_body, is_intact
 from hive.graph.storage.sql import insert_rows, select_in
@@ -540,4 +541,4 @@ def _version(row: Sequence[Any]) -> Version:
 def _split(ids: bytes) -> tuple[bytes, ...]:
     if len(ids) <= DIGEST_BYTES:
         return (ids,) if ids else ()
-    return tuple(ids[at : at + DIGEST_BYTES] for at in range(0, len(ids), DIGEST_BYTES))
+    return tuple(batched(ids, DIGEST_BYTES))

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import field
 from typing import Final
 
+from hive.batches import batched
 from hive.lazy_dataclass import dataclass
 from hive.memory.durability import LMDB, LOCAL, Copy, copies_needed, shortfall
 from hive.memory.proofs.storage_receipts import PAGE_COUNT, SignedReceipt, StorageReceipt
@@ -114,8 +115,8 @@ class ReceiptCollector(Component):
         wait = _Wait(command, now.monotonic_us + command.timeout_us, finished, {})
         self._waits[self.core.tokens.fresh()] = wait
         self.reschedule()
-        for at in range(0, len(command.ids), PAGE_COUNT):
-            wait.pages[WantReceipt(command.namespace, command.ids[at : at + PAGE_COUNT])] = {}
+        for batch in batched(command.ids, PAGE_COUNT):
+            wait.pages[WantReceipt(command.namespace, batch)] = {}
         return self._attempt(wait, now)
 
     def ticked(self, now: Now) -> Effects:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
+from hive.batches import batched
 from hive.memory.deltas.log import Head
 from hive.protocol.limits.slices import Work
 from hive.protocol.ports import StoreReader
@@ -247,4 +248,4 @@ def bitmap(slots: Iterable[int]) -> bytes:
 
 def cut(run: bytes, size: int = SHORT_BYTES) -> list[bytes]:
     """Splits bytes into items of `size`, dropping an incomplete last one."""
-    return [run[start : start + size] for start in range(0, len(run) - size + 1, size)]
+    return [item for item in batched(run, size) if len(item) == size]
