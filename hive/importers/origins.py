@@ -58,8 +58,8 @@ def without_private(document: Document) -> Document:
     """The document for a shared namespace: without private memories, and the links to them."""
     if not (private := set(filter(is_marked_private, document.items))):
         return document
-    wanted: set[Item | Fact] = {*document.items, *document.links} - private
-    part = _part(document, wanted, has_others=True)
+    everything: set[Item | Fact] = {*document.items, *document.links}
+    part = _part(document, everything - private, has_others=True)
     part.memory_links = [
         fact
         for fact in document.memory_links

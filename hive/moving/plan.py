@@ -19,6 +19,7 @@ from hive.node.presentation.views import View
 from hive.trust.capability import (
     ACTIONS,
     ALL_ACTIONS,
+    DEFAULT_ACTIONS,
     FORGET_OWN,
     ISSUE_AGENT,
     RECALL,
@@ -138,6 +139,12 @@ class Plan:
                 f"the move needs {', '.join(names_of(needed))} in {into}; the invite gives less",
                 hint=f"choose --into below one of {offered}, or ask for another invite",
             )
+        self.with_default_rights = {
+            each["name"]
+            for each in survey["agents"]
+            if each["name"] != default_agent and self._is_unrestricted(each, DEFAULT_ACTIONS)
+        }
+        """The agents that were issued without `--allow`. They get the new home's default rights."""
         self.agents = {
             each["name"]: capabilities
             for each in survey["agents"]
@@ -145,7 +152,7 @@ class Plan:
             if each["name"] == default_agent or each["name"] not in offer.taken_names
             if (capabilities := self._capabilities_of(each)) is not None
         }
-        """The agents to issue again. No capabilities means all that the invite offers."""
+        """The agents to issue again. No capabilities means all the namespaces of the invite."""
         self.must_be_vacant = False
         """Set if the person did not choose `into`, so that it must not be another home's."""
         self.unknown_revocations: list[str] = []
@@ -199,9 +206,9 @@ class Plan:
             for each in agent["capabilities"]
         ]
 
-    def _is_unrestricted(self, agent: View) -> bool:
+    def _is_unrestricted(self, agent: View, actions: int = _AGENT_ACTIONS) -> bool:
         held = self._rights_of(agent)
-        return all((name, _AGENT_ACTIONS, []) in held for name in self.survey["owned"])
+        return all((name, actions, []) in held for name in self.survey["owned"])
 
     @property
     def is_following(self) -> bool:
@@ -266,7 +273,8 @@ class Plan:
 
     def _capabilities_of(self, agent: View) -> list[Mapping[str, Any]] | None:
         """A restricted agent keeps its rights under the new names; None if none are left."""
-        if self._is_unrestricted(agent) or agent["name"] == self.default_agent:
+        is_unrestricted = self._is_unrestricted(agent) or agent["name"] in self.with_default_rights
+        if is_unrestricted or agent["name"] == self.default_agent:
             return []
         kept: list[Mapping[str, Any]] = [
             {

@@ -277,7 +277,9 @@ async def _require_vacant(new: Node, plan: Plan) -> None:
 async def _issue_agents(new: Node, plan: Plan) -> None:
     for name, capabilities in plan.agents.items():
         if new.agents.signed(name) is None:
-            await issue_agent(new, name, capabilities or all_rights(new), AGENT_HOURS)
+            is_complete = capabilities or name in plan.with_default_rights
+            rights = capabilities if is_complete else all_rights(new)
+            await issue_agent(new, name, rights, AGENT_HOURS)
     if plan.offer.is_standby:  # an agent with the name of a revoked one may be the organisation's
         return
     for each in plan.survey["agents"]:  # an interrupted run may have issued it

@@ -11,6 +11,7 @@ import trio
 
 from hive.client.client import connect
 from hive.errors import NotPermitted, Refused, StateError
+from hive.federation.invites import parse_invite
 from hive.node.home import Home, initialise
 from hive.node.identity.records import agent_renewal
 from hive.node.issuer.enrolment import join
@@ -224,6 +225,18 @@ def test_a_revoked_agent_key_is_not_renewed_by_another_signer(
                     assert trust.is_revoked(chain) == (chain.name in ("ann", "bob"))
 
     run(main)
+
+
+def test_an_invite_lists_the_private_default_of_its_invitee_first(in_world):
+    @in_world
+    async def scenario(world):
+        source = 'namespace = "acme/open"\nreaders = ["bell"]'
+        await world.call("acme-1", "policy_propose", source=source, approve=True)
+        await world.advance(10)
+        prefixes = ("commons", "acme/open", "acme/work")
+        rights = [{"prefix": prefix, "actions": ["remember", "recall"]} for prefix in prefixes]
+        made = await world.call("acme-1", "invite", name="desk", writer=True, capabilities=rights)
+        assert parse_invite(made["invite"]).capabilities[0].prefix == "acme/work"
 
 
 def test_a_node_without_the_right_cannot_issue_agents(tmp_path: Path) -> None:

@@ -108,6 +108,18 @@ def test_homes_that_move_with_one_invite_or_name_stay_apart(company, tmp_path):
             assert client.call("get", key="name")["text"] == f"I am {person.home.name}"
 
 
+def test_a_move_keeps_the_difference_between_default_and_full_rights(company, laptop):
+    def actions(name):
+        grants = laptop.ask("capabilities", "--agent", name)["grants"]
+        return {grant["prefix"]: set(grant["actions"]) for grant in grants}
+
+    laptop.ask("agent", "issue", "bot")
+    laptop.ask(*invited(company)[0], "--yes")
+    full, default = actions("me"), actions("bot")
+    assert full.keys() == default.keys() == {"acme", "commons"}
+    assert full["acme"] - default["acme"] == {"forget_any", "issue_agent"}
+
+
 def test_a_move_does_not_default_to_namespaces_in_use(company, tmp_path):
     command, into = invited(company)
     company.call("remember", text="I was here first", key="name", namespace=f"{into}/home")

@@ -106,6 +106,16 @@ def test_a_node_keeps_the_offline_window_that_its_issuer_had_set():
     assert after.offline_recall_days == 3
 
 
+def test_a_retention_rule_for_an_offered_project_keeps_its_name():
+    plan = plan_of(agent("ann"))
+    plan.offer = replace(plan.offer, shared=("commons", "home/shop.41872"))
+    before = NodeConfig(retention=("home/shop=1", "home/shop.41872=1", "commons=2"))
+    moved = settings.moved_settings(before, NodeConfig(), NodeConfig(), plan)
+    assert [rule for rule in moved.retention if not rule.startswith("acme/")] == [
+        "home/shop.41872=1"
+    ]
+
+
 def test_an_agent_stays_confined_to_its_regions():
     agents = agent("eu", regions=["eu"]), agent("both", regions=["eu", "us"])
     plan = plan_of(*agents, regions=["us", "eu"])

@@ -50,6 +50,15 @@ def test_sharing_names_the_credentials_that_it_leaves_and_takes_no_new_ones(team
         assert await ann.seen() == [f"Deploy with {TOKEN}", "Use tabs", "zqdiary"]
 
 
+def test_an_agent_with_the_default_rights_follows_the_project(team):
+    @team
+    async def scenario(world, ann, bob):
+        await bob.call("agent_issue", name="bot")
+        shared = await ann.share_with(bob)
+        await bob.call("remember", text="Use tabs", namespace=shared, agent="bot")
+        await ann.gets("Use tabs")
+
+
 def test_an_open_invite_already_keeps_credentials_out_of_the_project(team):
     @team
     async def scenario(world, ann, bob):
