@@ -28,6 +28,7 @@ from typing import Final, NamedTuple
 from hive.memory.erasure.passages import Passages
 from hive.memory.erasure.terms import Term, word_runs
 from hive.store.import_log import CONTENT_BYTES_MAX, ImportLogEntry, is_id
+from hive.store.row_tree import RowTree
 
 ERASURE: Final = "erasure"
 KEY_BYTES: Final = 32
@@ -61,13 +62,32 @@ class ErasedVersion(NamedTuple):
     """See `Digests.of_cells`."""
 
 
+class ErasedVersions:
+    """Those that left one clue. Many rows of a survey do, because they have the same answers."""
+
+    def __init__(self) -> None:
+        self._tree: RowTree[ErasedVersion] = RowTree(lambda version: _cells_in(version.cells))
+        self.cells: set[str] = set()
+
+    def add(self, version: ErasedVersion) -> None:
+        self._tree.add(version)
+        self.cells.add(version.cells)
+
+    def __iter__(self) -> Iterator[ErasedVersion]:
+        return self.agreeing_with("")
+
+    def agreeing_with(self, cells: str) -> Iterator[ErasedVersion]:
+        """Those with the same value in each column that both have; see `are_other_cells`."""
+        return self._tree.agreeing_with(dict(_cells_in(cells)))
+
+
 class Hit(NamedTuple):
     """A clue that an entry has."""
 
     clue: str
     marks: list[str]
     """Those of the entry that are the clue."""
-    versions: list[ErasedVersion]
+    versions: ErasedVersions
 
 
 class Digests:
@@ -117,8 +137,9 @@ class ErasedIndex:
         self.id_prefixes: set[bytes] = set()
         self._versions: dict[str, list[ErasedVersion]] = {}
         """By clue."""
-        self._clues: dict[str, list[str]] = {}
-        """Each clue is listed under the one of its digests that had the shortest list."""
+        self._searched: dict[str, ErasedVersions] = {}
+        """The same, for the clues that an entry has had."""
+        self._clues: RowTree[str] = RowTree(lambda clue: ((x, "") for x in _digests_in(clue)))
         self._terms: set[str] = set()
         self._word_counts: set[int] = set()
 
@@ -134,22 +155,28 @@ class ErasedIndex:
             self.id_prefixes.add(version.id_prefix)
             for clue in clues:
                 if clue not in self._versions:
-                    anchor = min(_digests_in(clue), key=lambda x: len(self._clues.get(x, ())))
-                    self._clues.setdefault(anchor, []).append(clue)
+                    self._clues.add(clue)
                 self._versions.setdefault(clue, []).append(version)
+                if clue in self._searched:
+                    self._searched[clue].add(version)
 
     @property
     def has_clues(self) -> bool:
-        return bool(self._clues)
+        return bool(self._versions)
 
     def hits(self, entry: Passages) -> list[Hit]:
         marks = {self.digests.of(mark): mark for mark in entry.marks}
-        clues = (clue for digest in marks for clue in self._clues.get(digest, ()))
         return [
-            Hit(clue, [marks[digest] for digest in _digests_in(clue)], self._versions[clue])
-            for clue in sorted(clues)
-            if all(digest in marks for digest in _digests_in(clue))
+            Hit(clue, [marks[digest] for digest in _digests_in(clue)], self._versions_of(clue))
+            for clue in sorted(self._clues.within(marks))
         ]
+
+    def _versions_of(self, clue: str) -> ErasedVersions:
+        if clue not in self._searched:
+            self._searched[clue] = ErasedVersions()
+            for version in self._versions[clue]:
+                self._searched[clue].add(version)
+        return self._searched[clue]
 
     def terms_in(self, text: str) -> list[str]:
         """The digests of the erased terms that it has."""

@@ -141,9 +141,8 @@ def _matches(
                 yield {**match, "kind": "record", "erased": ids}
             continue
         cells = index.digests.of_cells(passages) if entry.get("is_row") else ""
-        versions = (old for old in hit.versions if not are_other_cells(old.cells, cells))
-        if any(map(is_erased, versions)):
-            has_cells = any(old.cells == cells for old in hit.versions)
+        if any(map(is_erased, hit.versions.agreeing_with(cells))):
+            has_cells = cells in hit.versions.cells
             text_hits.append(_TextHit(match, passages, index, hit, cells if has_cells else ""))
             yield match
 
