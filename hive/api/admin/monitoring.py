@@ -20,6 +20,7 @@ from hive.node.monitoring import status as reports
 from hive.node.monitoring.doctor import diagnose
 from hive.node.monitoring.federation import copies, fleet, partners, renewals, standby_roles
 from hive.node.monitoring.resources import custody, key_backups
+from hive.node.monitoring.resources.disk import retry_disk
 from hive.node.monitoring.resources.embedder import embedder_advice
 from hive.node.monitoring.writes import await_first_lease
 from hive.node.presentation.views import View
@@ -83,7 +84,7 @@ async def metrics(call: Call) -> View:
 @operation(read_only=True, cost=Cost.STORE)
 async def exposition(call: Call) -> View:
     """Report every counter in the Prometheus text format."""
-    await health.retry_disk(call.node)
+    await retry_disk(call.node)
     health.watch_endpoint(call.node)
     return {"text": prometheus.exposition(call.node)}
 

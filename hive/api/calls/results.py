@@ -7,8 +7,7 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Final, NotRequired, TypedDict
 
-from hive.graph.shapes import FlawedSource, LinkView, Remark, Statement
-from hive.graph.shapes import Stance as Stance
+from hive.graph.shapes import FlawedSource, LinkView, Remark, Stance, Statement
 from hive.memory.deltas.attributes import Attributes
 
 UNCONFIRMED_KEYS: Final = "the orderer did not confirm the keys of"

@@ -15,7 +15,6 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import from_base64, paced_map, to_base64
 from hive.api.calls.readable import ReadableNamespaces
-from hive.api.calls.results import Stance
 from hive.api.calls.schema import Range
 from hive.api.graph.evidence import are_private, evidence_need, stance, with_revocation
 from hive.api.graph.stances import find_anywhere
@@ -28,6 +27,7 @@ from hive.graph.evidence.reader import EvidenceReader
 from hive.graph.evidence.tracing import Traced, resting_on, trace
 from hive.graph.model import Scope
 from hive.graph.query.readable import Readable
+from hive.graph.shapes import Stance
 from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import InvalidateBody, searchable_text
 from hive.memory.deltas.log import Held

@@ -31,7 +31,6 @@ from hive.node.monitoring import (
     progress,
     projects,
 )
-from hive.node.monitoring.currency import is_ready_for_reads as is_ready_for_reads
 from hive.node.monitoring.federation import (
     clones,
     expiry,
@@ -58,7 +57,6 @@ from hive.node.monitoring.resources import (
     shares,
     store,
 )
-from hive.node.monitoring.resources.disk import retry_disk as retry_disk
 from hive.node.node import Node
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, since_start
 from hive.wire.clock import SECOND_US

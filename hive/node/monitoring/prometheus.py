@@ -18,6 +18,7 @@ from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.config import MIB
 from hive.node.monitoring import backlog, health, progress
+from hive.node.monitoring.currency import is_ready_for_reads
 from hive.node.monitoring.federation import expiry, fleet, partners, renewals
 from hive.node.monitoring.resources import custody
 from hive.node.monitoring.resources.shares import held_back_flags
@@ -103,7 +104,7 @@ def _health(node: Node) -> Iterator[MetricFamily]:
     yield one("hive_up", "gauge", "1 if the node is running and listens for peers.", int(is_up))
     ready = int(is_up and health.is_ready(node))
     yield one("hive_ready", "gauge", "1 if the node is up and /readyz succeeds.", ready)
-    reads = int(is_up and health.is_ready_for_reads(node))
+    reads = int(is_up and is_ready_for_reads(node))
     description = "1 if the node is up and /readyz?for=reads succeeds."
     yield one("hive_ready_for_reads", "gauge", description, reads)
     yield _findings(node)

@@ -11,6 +11,7 @@ from starlette.routing import Route
 from hive.api.service import Api
 from hive.errors import NotPermitted, ResourceError
 from hive.node.monitoring import health
+from hive.node.monitoring.resources.disk import retry_disk
 
 if TYPE_CHECKING:
     from fastapi import APIRouter
@@ -34,7 +35,7 @@ def routes(api: Api) -> list[Route]:
         for_reads = request.query_params.get("for") == "reads"
         await node.identity.removal.settled()
         if not for_reads:
-            await health.retry_disk(node)
+            await retry_disk(node)
         if outages := health.outages(node, for_reads=for_reads):
             # The route needs no token, so it leaves out the details, which name hosts and nodes.
             # The example's haproxy.cfg looks for `stopping:` in this text.

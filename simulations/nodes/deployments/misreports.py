@@ -14,6 +14,7 @@ import trio
 
 from hive.errors import HiveError
 from hive.node.monitoring import health
+from hive.node.monitoring.resources.disk import retry_disk
 
 from ..deployment_shapes import Deployment
 from ..pools.templates import await_ready, reconfigure
@@ -145,7 +146,7 @@ class _Misreport:
         machine = self._world.machines[self._node]
         node = machine.api.node
         order = self._order
-        await health.retry_disk(node)
+        await retry_disk(node)
         if not health.outages(node, for_reads=True):
             reply = await post(machine, self._token, "list", {"prefix": order.namespace})
             self._expect("a ready node refuses a read", reply.error)

@@ -8,7 +8,7 @@ import pytest
 import trio
 
 from hive.errors import ConfigError, HiveError, NotFound, StateError, Unauthenticated
-from hive.node.monitoring import health
+from hive.node.monitoring.currency import is_ready_for_reads
 from hive.node.retirement.keys import held_keys
 from hive.node.retirement.messages import Action, KeyTransfer, Progress, Step, WantRows
 from hive.wire.ids import digest
@@ -210,7 +210,7 @@ def test_a_drain_outlasts_a_restart_but_not_its_lease(in_acme):
         await world.crash(WRITER)
         await world.restart(WRITER)
         await world.advance(3)
-        assert not health.is_ready_for_reads(world.node(WRITER))
+        assert not is_ready_for_reads(world.node(WRITER))
         with pytest.raises(HiveError, match="being retired") as caught:
             await world.call(WRITER, "remember", text="Refused", queue=True)
         assert caught.value.is_retryable

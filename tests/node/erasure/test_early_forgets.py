@@ -8,9 +8,9 @@ import pytest
 import trio
 
 from hive.errors import NOT_CURRENT, NotFound, StoreError
-from hive.node.monitoring import health
 from hive.node.monitoring.currency import OVERFLOW, is_ready_for_reads
 from hive.node.monitoring.resources import erasure
+from hive.node.monitoring.resources.disk import retry_disk
 from hive.node.runtime.driver import UNSTORED_DELTAS_MAX
 from hive.protocol.ingress import early_forgets
 from hive.protocol.pool.messages import WantDeltas
@@ -397,14 +397,14 @@ def test_a_node_that_a_full_disk_has_cut_off_is_not_ready_for_reads(in_world):
         world.fill_disk(CORA)
         await remember(world, "Pump seven leaks")
         await world.advance(2)
-        assert health.is_ready_for_reads(world.node(CORA))
+        assert is_ready_for_reads(world.node(CORA))
         await world.jump(2)
         await world.advance(5)
-        assert not health.is_ready_for_reads(world.node(CORA))
+        assert not is_ready_for_reads(world.node(CORA))
         world.repair_disk(CORA)
         await world.settle()
-        await health.retry_disk(world.node(CORA))
-        assert health.is_ready_for_reads(world.node(CORA))
+        await retry_disk(world.node(CORA))
+        assert is_ready_for_reads(world.node(CORA))
 
     in_world(scenario)
 

@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from hive.errors import Refused, StateError
-from hive.node.monitoring import health
+from hive.node.monitoring.currency import is_ready_for_reads
 from simulations.nodes.world import run_world
 from tests.support.hosts.team import Clone
 from tests.support.node.shared_agents_world import (
@@ -28,7 +28,7 @@ async def assert_refuses(world, node, token, state="retired"):
             with pytest.raises(Refused, match=f"this node was {state}") as refusal:
                 await world.call(node, operation, **caller, **arguments)
             assert refusal.value.is_node_removed
-    assert not health.is_ready_for_reads(world.node(node))
+    assert not is_ready_for_reads(world.node(node))
 
 
 async def texts(world, node):

@@ -5,6 +5,8 @@ import pytest
 from hive.api.registry import operations
 from hive.errors import NotFound
 from hive.node.monitoring import health
+from hive.node.monitoring.currency import is_ready_for_reads
+from hive.node.monitoring.resources.disk import retry_disk
 from simulations.nodes.floods.loads import restart_with
 from tests.node.storage.helpers import ACME, BELL, has_text, until
 
@@ -49,7 +51,7 @@ def test_every_answer_of_a_node_that_a_full_disk_has_cut_off_says_so(in_world):
 
         world.repair_disk(BELL)
         await world.settle()
-        await health.retry_disk(world.node(BELL))
+        await retry_disk(world.node(BELL))
         assert await warned(outage["cause"]) == set()
 
     in_world(scenario, names=(ACME, BELL))
@@ -58,7 +60,7 @@ def test_every_answer_of_a_node_that_a_full_disk_has_cut_off_says_so(in_world):
 def test_the_operator_of_a_revoked_node_is_warned(in_world):
     async def scenario(world):
         await world.revoke_node("acme-2")
-        await until(world, lambda: not health.is_ready_for_reads(world.node("acme-2")))
+        await until(world, lambda: not is_ready_for_reads(world.node("acme-2")))
         (warning,) = (await world.call("acme-2", "list"))["warnings"]
         assert "retired or revoked" in warning
 

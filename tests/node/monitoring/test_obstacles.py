@@ -5,6 +5,7 @@ import pytest
 from hive.errors import NOT_CURRENT, Refused, ResourceError, StateError
 from hive.node.issuer import client
 from hive.node.monitoring import currency, health
+from hive.node.monitoring.currency import is_ready_for_reads
 from hive.node.reporting.findings import READS, WRITES
 from hive.policy.table import PolicyTable
 from simulations.nodes.deployment_shapes import Deployment
@@ -37,7 +38,7 @@ async def expire_on_a_full_disk(world, node):
     world.fill_disk(node)
     await world.jump(1.1)
     await world.advance(70)  # the attempts to renew are now a minute apart
-    assert not health.is_ready_for_reads(world.node(node))
+    assert not is_ready_for_reads(world.node(node))
 
 
 def test_a_freed_disk_is_ready_only_after_the_renewal_and_the_catch_up(in_world):
@@ -49,7 +50,7 @@ def test_a_freed_disk_is_ready_only_after_the_renewal_and_the_catch_up(in_world)
         world.repair_disk(ACME)
         freed_ms = world.now_ms
         seen = set()
-        while not health.is_ready_for_reads(world.node(ACME)):
+        while not is_ready_for_reads(world.node(ACME)):
             seen.update(codes(world, ACME))
             assert await warnings(world, ACME)
             await world.advance(0.05)
@@ -68,7 +69,7 @@ def test_an_absent_partner_cannot_keep_a_freed_disk_out_of_service(in_world):
         await expire_on_a_full_disk(world, BELL)
         await world.stop(ACME)
         world.repair_disk(BELL)
-        await until(world, lambda: health.is_ready_for_reads(world.node(BELL)), seconds=45)
+        await until(world, lambda: is_ready_for_reads(world.node(BELL)), seconds=45)
         assert await warnings(world, BELL, "commons")
         assert await warnings(world, BELL, "bell") == []
         await remember(world, BELL, "bell")
@@ -87,7 +88,7 @@ def test_a_partner_cannot_affect_private_reads(in_world, fault):
         for _ in range(5 if fault == "lapse" else 0):
             await world.jump(25)
         await world.advance(60)
-        assert health.is_ready_for_reads(world.node(BELL))
+        assert is_ready_for_reads(world.node(BELL))
         page = await world.call(BELL, "list", "", prefix="bell")
         assert [memory["text"] for memory in page["memories"]] == [TEXT]
         assert "warnings" not in page
@@ -104,7 +105,7 @@ def test_a_node_that_is_cut_off_warns_until_it_has_caught_up(in_world):
         await world.advance(20)
         cause = (await findings(world, SECOND))["out_of_contact"]["cause"]
         assert await warnings(world, SECOND) == [cause]
-        assert health.is_ready_for_reads(world.node(SECOND))
+        assert is_ready_for_reads(world.node(SECOND))
         assert await warnings(world, ACME) == []  # its writer cannot write without it
         world.heal()
         while await warnings(world, SECOND):
@@ -264,11 +265,11 @@ def test_a_node_whose_agents_may_no_longer_read_is_not_ready(in_world):
         await world.stop(ACME)
         await world.jump(2)
         assert await warnings(world, SECOND)
-        assert health.is_ready_for_reads(world.node(SECOND))
+        assert is_ready_for_reads(world.node(SECOND))
         await world.jump(400)
         with pytest.raises(Refused):
             await world.call(SECOND, "list", "")
-        assert not health.is_ready_for_reads(world.node(SECOND))
+        assert not is_ready_for_reads(world.node(SECOND))
 
     in_world(scenario, names=OWN)
 
@@ -369,7 +370,7 @@ def test_a_node_with_a_hung_disk_is_ready_only_for_reads(in_world):
         await remember(world, ACME)
         await world.advance(13)
         assert [found["code"] for found in health.outages(world.node(SECOND))] == ["disk_hung"]
-        assert health.is_ready_for_reads(world.node(SECOND))
+        assert is_ready_for_reads(world.node(SECOND))
         assert await warnings(world, SECOND)
         world.repair_disk(SECOND)
         await world.settle()

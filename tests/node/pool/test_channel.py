@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from hive.node.monitoring import health
+from hive.node.monitoring.currency import is_ready_for_reads
 from hive.node.pool.channel import PAUSE_S_MAX
 from hive.protocol.pool.messages import SpreadDone
 from simulations.nodes.pools.templates import POOL
@@ -47,7 +47,7 @@ def test_a_slow_rotation_causes_no_election_and_fails_no_probe(in_pool):
             await world.call("acme-1", "org_rotate", key="issuer")
             for _ in range(10):
                 await world.advance(1)
-                assert all(health.is_ready_for_reads(world.node(name)) for name in POOL)
+                assert all(is_ready_for_reads(world.node(name)) for name in POOL)
         assert [client.errors for client in clients] == [[], [], []]
         assert world.node(primary).pool.primary.term == term
 

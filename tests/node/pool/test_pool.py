@@ -7,6 +7,7 @@ import pytest
 from hive.errors import ConfigError, Conflict
 from hive.node.config import NodeConfig
 from hive.node.monitoring import health
+from hive.node.monitoring.currency import is_ready_for_reads
 from hive.node.pool.service import PoolUnavailable
 from hive.protocol.pool.frames import PoolFrame
 from hive.protocol.pool.messages import Trait
@@ -49,7 +50,7 @@ def test_a_node_is_replaced_and_the_new_one_continues_feeds_and_claims(in_pool):
         await retire(world, other, primary)
         await world.advance(8)
         assert await voters(world, other) == [follower, other, "acme-4"]
-        assert not health.is_ready_for_reads(world.node(primary))
+        assert not is_ready_for_reads(world.node(primary))
         await world.call("acme-4", "remember", text="After")
         page = await world.call("acme-4", "changes", cursor=cursor)
         assert [event["text"] for event in page["changes"]] == ["After"]

@@ -4,6 +4,7 @@ import pytest
 
 from hive.errors import QuorumNotMet, StoreError
 from hive.node.monitoring import health
+from hive.node.monitoring.currency import is_ready_for_reads
 from simulations.nodes.pools.templates import POOL, await_ready, primary_of
 from tests.node.pool.steady_calls import steady_calls
 from tests.node.pool.test_pool import outage
@@ -99,5 +100,5 @@ def test_a_pool_whose_disks_are_all_full_still_answers_reads(in_pool):
         await world.advance(9)
         for name in POOL:
             assert not health.is_ready(world.node(name))
-            assert health.is_ready_for_reads(world.node(name))
+            assert is_ready_for_reads(world.node(name))
             await world.call(name, "get", key="k")
