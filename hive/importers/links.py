@@ -19,7 +19,7 @@ from hive.importers.dates import DateReader, Period
 from hive.importers.edges import graphml, json_graphs, sniffing, tables
 from hive.importers.edges.columns import REQUIRED, Findings, Pairs, Row, fields_of
 from hive.importers.edges.exports import ExportedState
-from hive.importers.model import Document, Item, Origin
+from hive.importers.model import PLACEMENT_FIELDS, Document, Item, Origin
 from hive.importers.passages import canonical
 from hive.importers.text import decode, unfenced
 
@@ -157,7 +157,7 @@ class LinkFile:
             raise
         if "known_at" in self.ignored_fields and (record := dict(pairs)).keys() >= _EXPORTED:
             self._origins.setdefault(Origin.of(record), []).append(fact)
-            self.ignored_fields.difference_update(Origin._fields)
+            self.ignored_fields.difference_update(PLACEMENT_FIELDS)
         return fact
 
     def _checked(self, fields: dict[str, str]) -> Fact:

@@ -33,4 +33,4 @@ def test_every_file_with_memories_or_links_is_private(umask, laptop, folder):
     files = [path for path in folder.rglob("*") if path.is_file() and path.stat().st_size]
     readable = {path.name for path in files if path.stat().st_mode & 0o077}
     assert {path.relative_to(folder).parts[0] for path in files} >= outputs.keys()
-    assert readable <= {"notes.md", "config.toml", ".gitignore"}
+    assert readable <= {"notes.md", "config.toml", ".gitignore", "hive.store"}

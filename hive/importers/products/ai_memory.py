@@ -9,6 +9,7 @@ from hive.graph.model import checked_fact
 from hive.importers.formats import records
 from hive.importers.model import IMPORT_ID, Document, located
 from hive.importers.values import member, objects
+from hive.memory.private_mark import PRIVATE
 
 _USAGE_FIELDS: Final = ("access_count", "last_accessed_at", "embedding")
 """These change without an edit, so keeping them would make each export a new version."""
@@ -56,8 +57,8 @@ def _read_memory(document: Document, memory: dict[str, Any]) -> None:
     if id := others.pop("id", ""):
         metadata[IMPORT_ID] = f"ai-memory/{id}"
     document.end_validity(values, others.get("expires_at"))
-    if "private" in (others.get("scope"), metadata.get("scope")):
-        document.left_out["`scope: private`, so all readers of the namespace can read it"] += 1
+    if metadata.get("scope") == PRIVATE and not (id or others):
+        others["scope"] = PRIVATE  # nothing else would show that the mark is ai-memory's
     if others:
         metadata["ai_memory"] = others
     document.add(values.pop("text", "") or values.get("title", ""), **values)

@@ -106,7 +106,7 @@ def test_oversized_fields_and_empty_records_are_reported(parsed):
     (item,) = document.items
     assert (item.title, len(item.tags), item.valid_until_ms) == ("蜂" * 341, 32, MAY)
     assert item.import_id == "ai-memory/a"
-    assert (len(document.memory_links), document.left_out.total()) == (1, 6)
+    assert (len(document.memory_links), document.left_out.total()) == (1, 5)
     entity = {"name": "Hive", "entityType": "x" * 200, "observations": ["Hums"]}
     assert parsed("b.json", entity).items[0].tags == ("x" * 128,)
     document = parsed("c.jsonl", lines({"text": None}, {"text": "a"}, {}, {"text": " "}))
