@@ -13,7 +13,7 @@ from cli.common.command import HiveCommand
 from cli.main import main
 from hive import AsyncClient, ConfigError, connect, initialise
 from hive.client.signing.key_file import AgentKey
-from hive.node.hosts.repositories import repository_of
+from hive.node.projects.repositories import repository_of
 from hive.node.reporting.findings import Code
 from hive.paths import read_path
 from hive.search.models import cache_directory

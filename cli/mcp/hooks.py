@@ -20,7 +20,7 @@ from .hosts import COMPRESSION_EVENT
 from .senders import possible_senders
 
 if TYPE_CHECKING:
-    from hive.node.hosts.repositories import Repository
+    from hive.node.projects.repositories import Repository
 
 START_EVENT, PROMPT_EVENT, END_EVENT = "SessionStart", "UserPromptSubmit", "SessionEnd"
 START_TOKENS, PROMPT_TOKENS = 1_500, 500

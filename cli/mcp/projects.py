@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from hive.errors import ConfigError
 from hive.memory.projects import Project
-from hive.node.hosts.repositories import Repository, repository_of
+from hive.node.projects.repositories import Repository, repository_of
 
 if TYPE_CHECKING:
     from hive.client.client import Client

@@ -16,8 +16,8 @@ from hive.api.calls.pacing import paced_map
 from hive.errors import NotFound
 from hive.memory.deltas.log import Held, State
 from hive.memory.sharing import Role
-from hive.node.relocation.copies import Copies
-from hive.node.relocation.layouts import Layout
+from hive.node.projects.copies import Copies
+from hive.node.projects.layouts import Layout
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import DeltaId
 

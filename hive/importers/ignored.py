@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hive.errors import ConfigError
-from hive.node.hosts.git import git_environment
+from hive.node.projects.git import git_environment
 
 _NO_REPOSITORY: Final = b"not a git repository (or any"
 

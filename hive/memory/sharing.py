@@ -23,11 +23,11 @@ For example, bob accepts ann's invite, and later stops:
 A node keeps three invariants for these namespaces:
 
 1. A `LEFT` or `PAUSED` namespace gets no implicit write: `hive.node.memories.admission`.
-2. A `LEFT` namespace is never the only home of the person's text: `hive.node.relocation.relocator`.
+2. A `LEFT` namespace is never the only home of the person's text: `hive.node.projects.relocator`.
 3. A memory has one identity, and one current value, in all of them: `hive.memory.relocation`.
 
 Only this module reads or changes the fields that record a decision. Other code asks it questions.
-Which repositories have the project is a separate question: see `hive.node.hosts.identity`.
+Which repositories have the project is a separate question: see `hive.node.projects.identity`.
 """
 
 from __future__ import annotations
@@ -609,7 +609,7 @@ def _names_below(personal: str, namespaces: Iterable[str]) -> list[str]:
     return [name.removeprefix(prefix) for name in namespaces if name.startswith(prefix)]
 
 
-# Decisions that travel through a server: see `hive.node.relocation.decision_markers`.
+# Decisions that travel through a server: see `hive.node.projects.decision_markers`.
 
 
 class Marked(NamedTuple):

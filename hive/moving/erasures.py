@@ -39,7 +39,7 @@ from hive.node.erasure.former_holders import (
     record_former_holders,
 )
 from hive.node.presentation import views
-from hive.node.relocation.former_copies import successions_in
+from hive.node.projects.former_copies import successions_in
 from hive.policy.decisions import ALLOW
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace

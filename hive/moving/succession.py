@@ -7,7 +7,7 @@ from hive.federation.cards import ORG_KEY
 from hive.memory.deltas.succession import Succession
 from hive.node import clocks
 from hive.node.node import Node
-from hive.node.relocation.former_copies import save_succession
+from hive.node.projects.former_copies import save_succession
 from hive.node.trust import signing
 from hive.protocol.ports import PutMeta
 from hive.trust.crypto.keys import SEED_BYTES

@@ -24,9 +24,9 @@ from hive.errors import StoreError
 from hive.memory.deltas.run import Run
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.facades.history import History
-from hive.node.hosts.projects import Projects
 from hive.node.identity.records import PROJECTS_REVERTED
 from hive.node.identity.restore import Copy, restore_marks
+from hive.node.projects.projects import Projects
 from hive.node.trust import signing
 from hive.protocol.events import Admitted
 from hive.protocol.ports import PutMeta

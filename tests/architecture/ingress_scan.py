@@ -26,7 +26,7 @@ SWITCHES = {"verify", "check", "checks", "validate", "strict", "enforce", "verif
 DEFINERS = ("hive/protocol/ingress/checks.py", "hive/trust/verification/chain.py")
 # git.py takes no value from the environment: it only filters it for a child process.
 ENVIRONMENT_READERS = re.compile(
-    r"cli/|hive/node/config|hive/node/hosts/git\.py|hive/testbed/|simulations/benchmarks/"
+    r"cli/|hive/node/config|hive/node/projects/git\.py|hive/testbed/|simulations/benchmarks/"
     r"|hive/importers/model\.py"  # only `PWD`, which keeps the links in a typed path
 )
 

@@ -65,19 +65,24 @@ EXEMPTIONS = {
         "hive/node/erasure/split_items.py",
     ],
     "It composes a write from a version that the life cycle calls current, so it is not hidden.": [
-        "hive/node/relocation/",
+        "hive/node/projects/copies.py",
+        "hive/node/projects/markers.py",
+        "hive/node/projects/planning.py",
+        "hive/node/projects/relocator.py",
+        "hive/node/projects/unbound.py",
+        "hive/node/projects/writer.py",
     ],
     "It copies entries into a new log, after a step that leaves out the hidden ones.": [
         "hive/moving/",
     ],
     "It keeps only a key, a digest or a mark, and shows no text.": [
         "hive/node/coordination/key_order.py",
-        *("hive/node/hosts/capture_history.py", "hive/node/migrations/step8_capture_marks.py"),
+        *("hive/node/projects/capture_history.py", "hive/node/migrations/step8_capture_marks.py"),
     ],
     "It reads forgets, read logs or hive's own messages, and no memory's text.": [
         "hive/node/erasure/withdrawals.py",
         *("hive/node/coordination/displaced.py", "hive/protocol/erasure/forget_exchange.py"),
-        "hive/node/hosts/projects.py",
+        "hive/node/projects/projects.py",
     ],
     "It passes deltas to this node's own ingress, so they do not leave.": [
         *("hive/protocol/recovery/replay.py", "hive/protocol/policy/watermark_review.py"),

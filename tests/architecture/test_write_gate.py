@@ -13,7 +13,7 @@ EXEMPT = {
     "node/erasure/forget_repeater.py": "it writes only forgets",
     "node/pool/fetcher.py": "the pool's primary has admitted them",
     "node/pool/staging.py": "the pool's primary has admitted them",
-    "node/relocation/markers.py": "it writes only forgets",
+    "node/projects/markers.py": "it writes only forgets",
 }
 
 

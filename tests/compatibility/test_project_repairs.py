@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from hive.node.hosts.repositories import repository_of
+from hive.node.projects.repositories import repository_of
 from tests.compatibility.installation import from_0_8, from_0_9
 from tests.compatibility.outbox_states import succeeds
 from tests.compatibility.release import eventually

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from hive import connect
-from hive.node.hosts.repositories import repository_of
+from hive.node.projects.repositories import repository_of
 from hive.testbed.loopback import free_addresses
 from tests.compatibility.project_states import PEOPLE, in_clone, running_homes, texts
 from tests.compatibility.release import PROTOCOL_13, eventually, recorded

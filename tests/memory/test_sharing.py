@@ -9,8 +9,8 @@ import pytest
 
 from hive.memory import sharing as machine
 from hive.memory.sharing import TRANSITIONS, Event, Facts, Role, Sharing, State
-from hive.node.hosts.project_table import ProjectEntry, decode_entries, encode_entries
-from hive.node.relocation.layouts import layout_of
+from hive.node.projects.layouts import layout_of
+from hive.node.projects.project_table import ProjectEntry, decode_entries, encode_entries
 from hive.wire.randomness import Stream
 
 THEIRS = ("ann/shop", "cy/shop")

@@ -8,7 +8,7 @@ from typing import Any
 from hive.errors import ConfigError
 from hive.memory.projects import UNNAMED_ORG
 from hive.node.home import Home
-from hive.node.hosts.repositories import segment_of
+from hive.node.projects.repositories import segment_of
 
 from ...common.flags import warn_ignored
 from ...common.new_node import is_loopback

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from hive.memory.projects import UNNAMED_ORG
 from hive.memory.sharing import State
-from hive.node.hosts.repositories import Repository
+from hive.node.projects.repositories import Repository
 from hive.wire.clock import iso_time
 
 from ...common.session import Session

@@ -20,7 +20,6 @@ from hive.memory.namespaces import COMMONS
 from hive.node import clocks, config
 from hive.node.credentials.public_key import parse_public_key
 from hive.node.home import AGENT_PREFIX, make_pair, require_names
-from hive.node.hosts.aliases import real_namespace
 from hive.node.identity.agent_table import (
     CLIENT,
     ELSEWHERE,
@@ -35,6 +34,7 @@ from hive.node.issuer.client import not_granted_error
 from hive.node.issuer.enrolment import enrol
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.projects.aliases import real_namespace
 from hive.node.standbys.agents.identities import SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles
 from hive.node.trust import signing

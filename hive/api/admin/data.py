@@ -20,11 +20,11 @@ from hive.batches import batched_by_size
 from hive.errors import ConfigError, HiveError, StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.memory.namespaces import unchosen_children
-from hive.node.hosts.aliases import real_namespace
 from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources import key_backups
 from hive.node.presentation.labels import listed_names
 from hive.node.presentation.views import View, absent_count
+from hive.node.projects.aliases import real_namespace
 from hive.paths import read_path
 from hive.protocol.commands import Import, Imported
 from hive.store.backups.backup import back_up

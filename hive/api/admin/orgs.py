@@ -49,13 +49,13 @@ from hive.memory.namespaces import COMMONS
 from hive.node import clocks
 from hive.node.clocks import now_ms
 from hive.node.home import require_org
-from hive.node.hosts.privacy import exposure_warnings
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
 from hive.node.monitoring.federation.membership import departure_view
 from hive.node.node import Node
 from hive.node.orgs.survey import Located
 from hive.node.placement import CELL, ZONE, require_place
 from hive.node.presentation.views import View
+from hive.node.projects.privacy import exposure_warnings
 from hive.node.standbys.kinds.org_requests import OrgRequests
 from hive.node.trust import signing
 from hive.node.trust.servers import server_in

@@ -3,7 +3,7 @@
 Each person is an organisation, and a shared project is a namespace that their organisations own
 together. Ownership cannot be taken back, so a project stops being shared by moving to a private
 namespace. A *binding* only chooses where a person's hosts write; it gives nobody else a right.
-`hive.memory.sharing` has the transitions, and `hive.node.relocation` takes the memories along.
+`hive.memory.sharing` has the transitions, and `hive.node.projects` takes the memories along.
 """
 
 from __future__ import annotations
@@ -37,20 +37,20 @@ from hive.memory.queries.filters import RecallFilter
 from hive.memory.sharing import Facts, bind, state_of, stop
 from hive.node.concurrency.waiting import until
 from hive.node.home import require_record_name
-from hive.node.hosts.bindings import facts_of
-from hive.node.hosts.continuation import (
+from hive.node.issuer.own_machines import personal_namespace
+from hive.node.node import Node
+from hive.node.presentation.views import View
+from hive.node.projects.bindings import facts_of
+from hive.node.projects.continuation import (
     continued,
     continued_by_binding,
     earlier_projects,
     stopped_with,
 )
-from hive.node.hosts.privacy import exposure_warnings
-from hive.node.hosts.project_table import ProjectEntry
-from hive.node.issuer.own_machines import personal_namespace
-from hive.node.node import Node
-from hive.node.presentation.views import View
-from hive.node.relocation.partners import mark_move, moves_from
-from hive.node.relocation.planning import own_entries
+from hive.node.projects.partners import mark_move, moves_from
+from hive.node.projects.planning import own_entries
+from hive.node.projects.privacy import exposure_warnings
+from hive.node.projects.project_table import ProjectEntry
 from hive.node.standbys.kinds.org_requests import OrgRequests
 from hive.node.standbys.kinds.projects import ProjectChoices
 from hive.policy.table import overlaps

@@ -57,9 +57,9 @@ from hive.node.coordination.outcomes import REMOVAL_REASON
 from hive.node.coordination.requests import is_coordinated
 from hive.node.memories.admission import is_screened
 from hive.node.presentation import views
-from hive.node.relocation.layouts import Layout
-from hive.node.relocation.planning import why_it_stays
-from hive.node.relocation.writer import RelocationWriter
+from hive.node.projects.layouts import Layout
+from hive.node.projects.planning import why_it_stays
+from hive.node.projects.writer import RelocationWriter
 from hive.policy.actions import WRITE_COUNT_MAX
 from hive.policy.regions import admits
 from hive.protocol.ports import CutOff

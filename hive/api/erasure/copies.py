@@ -15,9 +15,9 @@ from hive.memory.deltas.log import Held
 from hive.memory.reissue import is_relocated
 from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, HistoryCopy
 from hive.node.erasure.withdrawals import forget_reasons
-from hive.node.relocation.copies import Copies
-from hive.node.relocation.planning import plan_history
-from hive.node.relocation.writer import RelocationWriter
+from hive.node.projects.copies import Copies
+from hive.node.projects.planning import plan_history
+from hive.node.projects.writer import RelocationWriter
 from hive.wire.ids import DeltaId, RecordId
 
 COPY_MAY_EXIST: Final = "copy_may_exist"

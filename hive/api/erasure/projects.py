@@ -9,9 +9,9 @@ from __future__ import annotations
 from typing import Final
 
 from hive.memory.erasure.terms import Term
-from hive.node.hosts.project_table import ProjectEntry
 from hive.node.inventory.items import ErasedNames
 from hive.node.node import Node
+from hive.node.projects.project_table import ProjectEntry
 from hive.trust.capability import covers_namespace
 
 WARNING_COUNT_MAX: Final = 20

@@ -24,13 +24,13 @@ from hive.memory.deltas.bodies import TEXT_BYTES_MAX, ForgetBody
 from hive.memory.deltas.delta import Header
 from hive.memory.projects import Project
 from hive.node.concurrency.committing import commit_in_order
-from hive.node.hosts import capture_history as history
-from hive.node.hosts import capture_marks
-from hive.node.hosts.masking import masked, masked_words, without_credentials
-from hive.node.hosts.off_periods import said_while_off
-from hive.node.hosts.privacy import require_private
 from hive.node.node import Node
 from hive.node.postponed import Feature
+from hive.node.projects import capture_history as history
+from hive.node.projects import capture_marks
+from hive.node.projects.masking import masked, masked_words, without_credentials
+from hive.node.projects.off_periods import said_while_off
+from hive.node.projects.privacy import require_private
 from hive.protocol.ports import PutMeta
 from hive.wire.ids import DeltaId, Digest, RecordId
 

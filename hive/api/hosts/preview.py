@@ -15,8 +15,8 @@ from hive.memory.queries.filters import NO_FILTER
 from hive.memory.stored_text import TextSource, stored
 from hive.node.memories.screening import NAMED_COUNT_MAX
 from hive.node.presentation import views
-from hive.node.relocation.layouts import Layout
-from hive.node.relocation.planning import OTHER_PROJECTS, Plan, own_entries, why_never_shared
+from hive.node.projects.layouts import Layout
+from hive.node.projects.planning import OTHER_PROJECTS, Plan, own_entries, why_never_shared
 from hive.policy.decisions import ALLOW
 from hive.trust.capability import covers_namespace
 

@@ -21,14 +21,14 @@ from hive.errors import ConfigError, HiveError
 from hive.memory.namespaces import is_namespace
 from hive.node.concurrency import turns
 from hive.node.concurrency.waiting import until
-from hive.node.hosts.project_table import ProjectEntry
-from hive.node.hosts.repositories import (
+from hive.node.network.start_up import POLL_S, START_UP_S, await_catch_up
+from hive.node.projects.project_table import ProjectEntry
+from hive.node.projects.repositories import (
     DIGEST_LENGTH,
     FORMER_ORIGIN_COUNT_MAX,
     NAME_LENGTH_MAX,
     Repository,
 )
-from hive.node.network.start_up import POLL_S, START_UP_S, await_catch_up
 from hive.node.standbys.kinds.projects import ProjectChoices
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX
 

@@ -8,9 +8,9 @@ from hive.addresses import format_address
 from hive.api.calls.call import Call
 from hive.memory.projects import UNNAMED_ORG, Project
 from hive.memory.sharing import PRIVATE_SUFFIX
-from hive.node.hosts.continuation import earlier_projects, stopped_with
 from hive.node.node import Node
-from hive.node.relocation.partners import partners_elsewhere
+from hive.node.projects.continuation import earlier_projects, stopped_with
+from hive.node.projects.partners import partners_elsewhere
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.records import DAY_MS
 

@@ -20,8 +20,8 @@ from hive.memory.deltas.delta import SALT_BYTES
 from hive.memory.deltas.log import Head, Held
 from hive.memory.namespaces import is_namespace
 from hive.memory.reissue import AUTHOR_PREFIX_BYTES, origins_of
-from hive.node.hosts.bindings import project_of
 from hive.node.presentation.views import logs_of
+from hive.node.projects.bindings import project_of
 from hive.store.lmdb.row_search import entries_at, rows_of, rows_with, without_body
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId

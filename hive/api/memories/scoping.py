@@ -17,10 +17,10 @@ from hive.memory.projects import CONVERSATIONS, Project, has_own_records
 from hive.memory.scopes import RESERVED_IDS, segment_of
 from hive.memory.sharing import Role
 from hive.node.config import NodeConfig
-from hive.node.hosts.aliases import alias_notice, hidden_namespaces, is_hidden, real_namespace
-from hive.node.hosts.bindings import project_of
 from hive.node.memories.admission import IMPLICIT, Naming
 from hive.node.node import Node
+from hive.node.projects.aliases import alias_notice, hidden_namespaces, is_hidden, real_namespace
+from hive.node.projects.bindings import project_of
 from hive.trust.capability import RECALL, covers_namespace
 from hive.wire.ids import NAMESPACE_BYTES_MAX
 

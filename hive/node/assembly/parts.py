@@ -30,8 +30,6 @@ from hive.node.facades.rendering import Renderer
 from hive.node.facades.retention import Retention
 from hive.node.facades.writes import Writes
 from hive.node.home import Home
-from hive.node.hosts.deliveries import Deliveries
-from hive.node.hosts.projects import Projects
 from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agents import Agents
 from hive.node.identity.records import Identity, find
@@ -45,7 +43,9 @@ from hive.node.outbox.queue import Outbox
 from hive.node.outbox.sender import OutboxSender
 from hive.node.pool.service import Pool
 from hive.node.postponed import PostponedSteps
-from hive.node.relocation.relocator import Relocator
+from hive.node.projects.deliveries import Deliveries
+from hive.node.projects.projects import Projects
+from hive.node.projects.relocator import Relocator
 from hive.node.reporting.logs import Log
 from hive.node.reporting.metrics import Metrics
 from hive.node.retirement.gate import WriteGate

@@ -13,15 +13,15 @@ from hive.node.coordination.claim_names import ClaimNames
 from hive.node.coordination.key_order import KeyOrder
 from hive.node.coordination.outcomes import Outcomes
 from hive.node.erasure.eraser import Eraser
-from hive.node.hosts.deliveries import Deliveries
-from hive.node.hosts.projects import Projects
 from hive.node.index_files import remove_index
 from hive.node.inventory.text_places import places_of
 from hive.node.memories.lives import Lives
 from hive.node.memories.recall import Recaller
 from hive.node.outbox.queue import Outbox
 from hive.node.outbox.sender import OutboxSender
-from hive.node.relocation.relocator import Relocator
+from hive.node.projects.deliveries import Deliveries
+from hive.node.projects.projects import Projects
+from hive.node.projects.relocator import Relocator
 from hive.node.runtime.embedding import Embedding
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer, is_made_from

@@ -19,12 +19,12 @@ from hive.node.approvals.held_review import HeldReview, Reviewing
 from hive.node.coordination.claim_names import ClaimNames
 from hive.node.erasure.places import Place, Places
 from hive.node.home import Home
-from hive.node.hosts import capture_history
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import meta_that_is
 from hive.node.outbox.families import Families
 from hive.node.outbox.queue import Outbox
+from hive.node.projects import capture_history
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.storage.pool_state import STATE_META, TABLE_FILE
 from hive.node.storage.services import StorageServices

@@ -14,10 +14,10 @@ import trio
 from hive.custody.keyfile import remove_durably
 from hive.errors import ConfigError
 from hive.memory.sharing import Sharing
-from hive.node.hosts.git import UnreadableRepository
-from hive.node.hosts.identity import Identity
-from hive.node.hosts.project_table import ProjectEntry
-from hive.node.hosts.repositories import Repository, digest_of, repository_at
+from hive.node.projects.git import UnreadableRepository
+from hive.node.projects.identity import Identity
+from hive.node.projects.project_table import ProjectEntry
+from hive.node.projects.repositories import Repository, digest_of, repository_at
 from hive.store.errors import fault_of
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from hive.memory.sharing import can_merge_unasked
-from hive.node.hosts.continuation import continued, predecessors
-from hive.node.hosts.project_table import ProjectEntry
+from hive.node.projects.continuation import continued, predecessors
+from hive.node.projects.project_table import ProjectEntry
 
 if TYPE_CHECKING:
     from hive.node.assembly.parts import NodeParts

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import Any, Final
 
-from hive.node.hosts.repositories import digest_of
+from hive.node.projects.repositories import digest_of
 
 from ..script import CHOICES, FOUNDER, Step
 from ..session import Session

@@ -15,7 +15,7 @@ from hive.importers.rows.planning import Reason
 from hive.importers.unchanged import unchanged_files
 from hive.importers.writing import Importer
 from hive.node import config
-from hive.node.hosts.repositories import digest_of
+from hive.node.projects.repositories import digest_of
 
 from ..life_cycle.reads import PAGE_COUNT
 from ..reference.observer import REQUESTS

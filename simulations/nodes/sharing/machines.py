@@ -16,7 +16,7 @@ from hive.errors import HiveError
 from hive.node.concurrency.waiting import until
 from hive.node.inventory.files import backing_up_files, restore_missing_files
 from hive.node.monitoring.federation.clones import unkept_restore
-from hive.node.relocation.relocator import RETRY_MS
+from hive.node.projects.relocator import RETRY_MS
 
 from .. import homes, operators
 from ..deployments.faults import striking

@@ -15,7 +15,7 @@ from hive.errors import NotFound, NotPermitted, Refused, Unauthenticated
 from hive.importers.earlier import Marks, marks_file
 from hive.importers.files import read_all
 from hive.importers.writing import Importer
-from hive.node.hosts.repositories import digest_of
+from hive.node.projects.repositories import digest_of
 from hive.trust.crypto.keys import Ed25519Key
 
 from .. import operators

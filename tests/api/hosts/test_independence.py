@@ -7,7 +7,7 @@ import pytest
 from hive import connect
 from hive.node import config
 from hive.node.home import Home
-from hive.node.hosts.repositories import repository_of
+from hive.node.projects.repositories import repository_of
 from tests.support.hosts.people import Person, eventually, texts_on_disk
 
 

@@ -12,8 +12,8 @@ from hive.federation.project_invites import ProjectInvite
 from hive.memory.deltas.succession import Succession
 from hive.moving import transfer
 from hive.moving.succession import grant_succession
-from hive.node.relocation.markers import write_marker
-from hive.node.relocation.returns import ANCHOR, REASON, masked
+from hive.node.projects.markers import write_marker
+from hive.node.projects.returns import ANCHOR, REASON, masked
 from simulations.nodes import homes
 from tests.support.hosts.team import Clone, come_to_rest
 

@@ -10,7 +10,7 @@ from hive.federation.invites import parse_invite
 from hive.memory.sharing import Sharing
 from hive.node import config
 from hive.node.issuer.own_machines import personal_namespace
-from hive.node.relocation.decision_markers import Change, DecisionMarkers
+from hive.node.projects.decision_markers import Change, DecisionMarkers
 from simulations.nodes import operators
 from tests.api.hosts.test_team_server import remote_team
 from tests.support.hosts.team import Clone

@@ -9,7 +9,7 @@ import trio
 
 from hive.memory.sharing import Sharing
 from hive.node.issuer.enrolment import join
-from hive.node.relocation.decision_markers import Change, DecisionMarkers
+from hive.node.projects.decision_markers import Change, DecisionMarkers
 from simulations.nodes import operators
 
 pytestmark = pytest.mark.integration

@@ -9,7 +9,7 @@ import trio
 
 from cli.start.sharing.inviting import invite
 from cli.start.sharing.steps import Sharing
-from hive.node.hosts.repositories import Repository
+from hive.node.projects.repositories import Repository
 from tests.api.hosts.test_team_server import add_server
 from tests.support.hosts.team import Clone
 

@@ -9,13 +9,13 @@ import trio
 
 from hive.errors import ConfigError, NotPermitted, TransportError
 from hive.node import config
-from hive.node.hosts.deliveries import CONTACT_STEP_MS
 from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentReply
 from hive.node.orgs.messages import TO_JOINER, JoinMessage
 from hive.node.orgs.server_joining import POLL
-from hive.node.relocation.decision_markers import DecisionMarkers
-from hive.node.relocation.relocator import POLL_S
+from hive.node.projects.decision_markers import DecisionMarkers
+from hive.node.projects.deliveries import CONTACT_STEP_MS
+from hive.node.projects.relocator import POLL_S
 from hive.policy.actions import VOTE, WITHDRAW
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.consensus.relaying import may_relay

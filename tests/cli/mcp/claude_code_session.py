@@ -12,7 +12,7 @@ import threading
 from contextlib import suppress
 
 from hive import connect
-from hive.node.hosts.repositories import repository_of
+from hive.node.projects.repositories import repository_of
 from tests.cli.mcp.headless import HIVE, HOME, run, write
 from tests.cli.mcp.scripted_model import ScriptedModel
 from tests.support.node.node_world import eventually

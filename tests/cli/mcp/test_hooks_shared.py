@@ -2,7 +2,7 @@
 
 import pytest
 
-from hive.node.relocation.copies import CopyFinder
+from hive.node.projects.copies import CopyFinder
 from tests.support.hosts.team import come_to_rest
 
 pytestmark = pytest.mark.integration

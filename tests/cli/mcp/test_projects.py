@@ -13,7 +13,7 @@ import trio
 
 from cli.mcp.projects import open_project
 from hive.memory.projects import Project
-from hive.node.hosts.repositories import repository_of
+from hive.node.projects.repositories import repository_of
 from hive.server.mcp.catalogue import recorded
 from hive.server.mcp.server import Toolbox, Workspace
 from tests.support.hosts.repositories import repository

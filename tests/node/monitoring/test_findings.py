@@ -12,7 +12,7 @@ from hive.errors import HiveError, StoreError
 from hive.federation.renewal import postdated_issuers, renewed_issuer
 from hive.graph.storage.index import GraphIndex
 from hive.node.monitoring import health
-from hive.node.relocation.writer import RelocationWriter
+from hive.node.projects.writer import RelocationWriter
 from hive.node.trust import seals
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.ingress import early_forgets

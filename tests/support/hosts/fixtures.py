@@ -5,8 +5,8 @@ import json
 import pytest
 
 from cli.mcp import briefing
-from hive.node.hosts.projects import Projects
-from hive.node.hosts.repositories import repository_of
+from hive.node.projects.projects import Projects
+from hive.node.projects.repositories import repository_of
 from tests.support.cli.shell import Laptop
 from tests.support.hosts.repositories import repository
 from tests.support.hosts.team import PAIR, WITH_DESK, Clone

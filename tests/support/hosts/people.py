@@ -11,7 +11,7 @@ from cli.mcp.projects import open_project_async
 from hive import connect
 from hive.node import config
 from hive.node.home import initialise
-from hive.node.hosts.repositories import repository_of
+from hive.node.projects.repositories import repository_of
 from hive.server.mcp.catalogue import recorded
 from hive.server.mcp.server import Toolbox, Workspace
 from hive.testbed.loopback import free_addresses

@@ -10,9 +10,9 @@ from typing import Final
 
 import trio
 
-from hive.node.hosts.projects import Projects
 from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agents import Agents
+from hive.node.projects.projects import Projects
 from hive.node.standbys.kind import Kind, Row
 from hive.trust.capability import covers_namespace
 from hive.wire.codec import encode

@@ -16,8 +16,8 @@ from hive.node.config import NodeConfig
 from hive.node.credentials.tokens import TokenTable
 from hive.node.facades.network import Network
 from hive.node.home import Home
-from hive.node.hosts.projects import Projects
 from hive.node.postponed import PostponedSteps
+from hive.node.projects.projects import Projects
 from hive.node.standbys.kind import Kind, Row, SavedNode
 from hive.node.standbys.service import Standbys
 from hive.protocol.core import OwnNode

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from hive.node.hosts.repositories import repository_of
+from hive.node.projects.repositories import repository_of
 from hive.node.reporting.findings import Code
 from tests.support.hosts.repositories import repository
 from tests.support.hosts.team import PAIR, Clone, come_to_rest

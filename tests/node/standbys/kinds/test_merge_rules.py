@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from hive.errors import ConfigError
 from hive.memory.sharing import Decision, Sharing
-from hive.node.hosts.identity import Identity
-from hive.node.hosts.off_periods import OffSwitch, shared_times
-from hive.node.hosts.project_table import ProjectEntry
+from hive.node.projects.identity import Identity
+from hive.node.projects.off_periods import OffSwitch, shared_times
+from hive.node.projects.project_table import ProjectEntry
 from hive.node.standbys.kind import VALUE_BYTES_MAX
 from hive.node.standbys.kinds.base import canonical_json
 from hive.node.standbys.kinds.cases import SharedCase

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from hive.node.hosts.projects import Projects
+from hive.node.projects.projects import Projects
 from simulations.nodes.script import parse_script
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, run
@@ -17,7 +17,7 @@ CHECKS = {
     "node.outbox.sender.require_private": ("P15", "acme-2 offline", CAPTURE, f"{SHARE}owner"),
     "api.policy.changes.exposure_warnings": ("P15", CAPTURE, f"{SHARE}holders"),
     "api.admin.orgs.exposure_warnings": ("P15", CAPTURE, f"{SHARE}owner"),
-    "node.hosts.capture_history.copies_of": (
+    "node.projects.capture_history.copies_of": (
         *("P11", CAPTURE, "acme-2 erase-subject about=Mara"),
         "acme-2 capture project=shop about=Ivor",
     ),
@@ -47,7 +47,7 @@ def test_a_run_fails_if_namesakes_merge(monkeypatch):
         "acme-1 project-stop project=shop",
     )
     assert run(case).violations == ()
-    monkeypatch.setattr("hive.node.hosts.identification.derived_name", lambda *_: "api")
+    monkeypatch.setattr("hive.node.projects.identification.derived_name", lambda *_: "api")
     assert "P15" in [each.promise for each in run(case).violations]
 
 

@@ -52,7 +52,7 @@ MUTANTS = {
     ),
     "sharing in place exposes a second machine": (
         {
-            "hive.node.hosts.projects.Projects.namespace_for_offer": (
+            "hive.node.projects.projects.Projects.namespace_for_offer": (
                 lambda _, personal, name: f"{personal}/{name}"
             )
         },

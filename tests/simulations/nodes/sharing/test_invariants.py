@@ -10,7 +10,7 @@ from simulations.sweeps.trial import case_of
 LENGTH = 18
 """Room for an opening and an episode."""
 RELOCATED = "hive.memory.relocation.Relocated"
-RELOCATOR = "hive.node.relocation.relocator"
+RELOCATOR = "hive.node.projects.relocator"
 
 
 async def always(*_):
@@ -24,7 +24,7 @@ MUTANTS = {
         "another person's private text",
     ),
     "a shared project gets no private copies": (
-        {"hive.node.relocation.layouts.private_namespaces": lambda *_: []},
+        {"hive.node.projects.layouts.private_namespaces": lambda *_: []},
         630,
         "own memory is missing in list",
     ),

@@ -84,7 +84,7 @@ MUTANTS = {
         WITHDRAWN,
     ),
     "newest value once in list": (
-        "hive.node.relocation.relocator.Relocator.hidden_in",
+        "hive.node.projects.relocator.Relocator.hidden_in",
         lambda *_, **__: frozenset(),
         SHARED,
     ),

@@ -1,1 +1,0 @@
-"""What a node keeps for installed MCP hosts: projects and captured conversations."""

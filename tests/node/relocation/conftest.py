@@ -1,1 +1,0 @@
-from tests.support.hosts.fixtures import project, served, team, user  # noqa: F401
