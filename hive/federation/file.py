@@ -36,7 +36,6 @@ FEDERATION: Final = "HIVE FEDERATION"
 REVOCATION: Final = "HIVE REVOCATION"
 RECORD_COUNT_MAX: Final = 4_096
 FILE_BYTES_MAX: Final = 4 * 1_024 * 1_024
-"""Releases up to 0.5 read only files of 64 records and 47 KiB."""
 TEXT_BYTES_MAX: Final = 2 * FILE_BYTES_MAX
 """The limit for a file as text armour."""
 _FRAMING_BYTES: Final = 8 * RECORD_COUNT_MAX

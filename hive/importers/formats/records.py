@@ -52,7 +52,7 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     for name, stored in ATTRIBUTES.items():  # hive's own output
         if type(others.get(name)) is type(stored.default):
             values[name] = others.pop(name)
-    if key := typed(others.pop("key", ""), str, "key"):  # earlier releases accepted an empty one
+    if key := typed(others.pop("key", ""), str, "key"):  # an export may have an empty one
         values["key"] = key
     values["expires_at_ms"] = document.time_of(others.pop("expires_at", None), "expires_at")
     if 0 < values["expires_at_ms"] <= clocks.read().wall_us // 1_000:

@@ -30,7 +30,7 @@ class Change:
     obsolete: set[str] = field(default_factory=set)
     """The ids of outdated records that end even without a sync, because new ones replace them."""
     erased_earlier: set[Item | Fact] = field(default_factory=set)
-    """What was erased according to the history of a release before 0.10."""
+    """What was erased according to `taken.marks`."""
     admitted: set[str] = field(default_factory=set)
     """The contents that would be withheld without `--again`."""
     stale: list[tuple[Row, Record]] = field(default_factory=list)

@@ -391,7 +391,7 @@ class Changes:
         plan.outdated = [old for old in plan.outdated if is_reported and old not in ended]
 
     def _lacks_cells(self, change: Change) -> bool:
-        """Releases before 0.10 recorded no columns, and put no text cells into the metadata."""
+        """A source that was recorded without columns has no text cells in its metadata."""
         return change.source.id not in self._history.columns
 
     def _pair_edits(self, change: Change) -> None:

@@ -4,7 +4,7 @@ The erased text is gone, so the history keeps a *sketch* of each row: a letter, 
 
     c   a row without an id: each of its cells. The first cell with a letter is its *main* part
     p   a paragraph: its text, which is its main part, and its nearest heading. Front matter has a
-        main part for each line. Release 0.11 added the digests of list items, each after `,-`
+        main part for each line. The digests of list items may follow, each after `,-`
     k   a row with an id: all its other cells together, in case the table loses its ids, and
         the other `spellings` of its id
 
@@ -76,12 +76,12 @@ def sketch_of(row: Row) -> str:
 
 
 def lacks_cells(stored: Event, row: Row) -> bool:
-    """Whether it is a row without an id that release 0.12 recorded, which wrote no sketch."""
+    """Whether it is a row without an id that was recorded without a sketch."""
     return not (stored.sketch or row.key) and len(row.cells or ()) > 1 and bool(sketch_of(row))
 
 
 def items_in(sketch: str) -> set[str]:
-    """Of a paragraph: its list items if release 0.11 recorded them, or else its whole text."""
+    """Of a paragraph: its list items if the sketch has them, or else its whole text."""
     return set(sketch.split(_ITEM)[1:]) or set(Sketch.parse(sketch).main)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hive.node.orgs.ledger import RequestLedger
 from hive.node.standbys.kinds.base import SharingNode
-from hive.node.standbys.kinds.captures import Captures, LegacyCaptures
+from hive.node.standbys.kinds.captures import CaptureMarks, Captures
 from hive.node.standbys.kinds.cases import SubjectCases
 from hive.node.standbys.kinds.erasures import ErasedPassages
 from hive.node.standbys.kinds.imports import ImportHistory
@@ -43,7 +43,7 @@ class SharedKinds:
             FormerNodes(node),
             FormerHolders(node),
             self.captures,
-            LegacyCaptures(node),
+            CaptureMarks(node),
             self.imports,
         ):
             node.standbys.add(kind)

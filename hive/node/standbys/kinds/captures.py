@@ -34,7 +34,7 @@ class Captures(MetaKind):
         return self._residency.revision()
 
 
-class LegacyCaptures(Captures):
+class CaptureMarks(Captures):
     """The `capture_marks`, and the list of their destinations. Both merge by union."""
 
     name = "legacy-captures"
