@@ -24,8 +24,9 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody
 from hive.memory.deltas.delta import PERMANENT_KINDS, SALT_BYTES, Delta, Kind
 from hive.memory.deltas.expiry import replaced_by
+from hive.memory.deltas.forget_marks import ending, is_ending
 from hive.memory.deltas.log import Held, State
-from hive.memory.life_cycle import BodyState, Version, resolve
+from hive.memory.life_cycle import BodyState, Version, late_edits, resolve
 from hive.memory.moved import FORGOTTEN_BEFORE_MOVE, Tombstone
 from hive.memory.namespaces import prefixes_of
 from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
@@ -38,6 +39,7 @@ from hive.node.erasure.former_holders import (
     is_named_by_org,
     record_former_holders,
 )
+from hive.node.erasure.remains import ending_forgets
 from hive.node.presentation import views
 from hive.node.projects.former_copies import successions_in
 from hive.policy.decisions import ALLOW
@@ -84,11 +86,30 @@ class Erasures:
 
         ids = list(self._entries.stored)
         names = {*self._old.store.namespaces(), *(x.write.namespace for x in self._entries.queued)}
+        forgotten = list(compress(ids, await paced_map(is_forgotten, ids)))
         return Missed(
-            frozenset(compress(ids, await paced_map(is_forgotten, ids))),
+            frozenset([*forgotten, *await self._late_edits(forgotten)]),
             frozenset(compress(ids, await paced_map(has_ended, ids))),
             frozenset(filter(is_retired, {x for name in names for x in prefixes_of(name)})),
         )
+
+    async def _late_edits(self, missed: Sequence[DeltaId]) -> list[DeltaId]:
+        """This node's updates of the memories that a missed forget has ended."""
+        store = self._new.store
+
+        def has_ended(id: DeltaId) -> bool:
+            reissue = self._reissues.of(id)
+            named = store.forgets_of(reissue.delta.id if reissue else id)
+            own = (store.delta(each.forgetting) for each in named if each.org == self._new.own.org)
+            return any(held and is_ending(held.delta) for held in own)
+
+        ended = set(compress(missed, await paced_map(has_ended, missed)))
+        found: list[DeltaId] = []
+        for id in sorted(ended - self._entries.forgotten):
+            life = await self._old.lives.of(id, whole=True)
+            versions = (x._replace(is_forgotten=x.id in ended) for x in life.versions)
+            found += late_edits(versions, lambda version: True)
+        return found
 
     def moved_without_tombstones(self) -> set[bytes]:
         """The old identities of the nodes whose move wrote no tombstones."""
@@ -144,7 +165,10 @@ class Erasures:
     async def carry(self) -> None:
         """Call it after the copying, which decides which texts are still in use."""
         await self._forget_reissues()
-        await self._write(self.namespace, self.tombstones())
+        tombstones = self.tombstones()
+        ended = compress(tombstones, await paced_map(self._was_ended, tombstones))
+        await self._write(self.namespace, list(ended), is_end=True)
+        await self._write(self.namespace, tombstones)
         optional = await self._forgotten_sources()
         if self._colleagues:
             moved = Tombstone.MOVED_NODE.of(self._old.own.inception)
@@ -154,13 +178,21 @@ class Erasures:
             if decide(call, Kind.FORGET, name).effect == ALLOW:
                 await self._write(name, sorted(ids))
 
-    async def _write(self, namespace: str, targets: Sequence[DeltaId]) -> None:
+    def _was_ended(self, id: DeltaId) -> bool:
+        """Whether the forget of this old entry also covered the updates that it did not know."""
+        return bool(ending_forgets(self._old.store, Version(0, id)))
+
+    async def _write(
+        self, namespace: str, targets: Sequence[DeltaId], *, is_end: bool = False
+    ) -> None:
+        """It skips the targets that a forget in this namespace names already."""
         call, forgets_of = await self._reissues.default_agent(), self._new.store.forgets_of
         targets = [id for id in targets if all(x.namespace != namespace for x in forgets_of(id))]
         for batch in batched(targets, TARGET_COUNT_MAX):
             some = tuple(batch)
             body = ForgetBody(clocks.entropy(SALT_BYTES), some, FORGOTTEN_BEFORE_MOVE)
-            await call.write(namespace, [Draft(Kind.FORGET, body)])
+            draft = Draft(Kind.FORGET, body)
+            await call.write(namespace, [ending(draft) if is_end else draft])
 
     async def _forgotten_sources(self) -> dict[str, set[DeltaId]]:
         """The forgotten entries that moved ones cite, by the namespace whose readers must know."""

@@ -149,7 +149,7 @@ def test_stored_writes_that_only_the_following_node_has_obey_the_life_cycle(run)
         await office("remember", text="newer", key="k")
         await move(world)
         await follow(world)
-        assert sorted(await texts(office)) == ["a new text", "newer"]
+        assert sorted(await texts(office)) == ["newer"]
         assert await states(laptop) == {"refused": 1}
 
 

@@ -57,10 +57,10 @@ def test_a_forget_erases_queued_edits_of_an_edit_that_it_did_not_know(is_cut_off
         assert (await states(laptop), world.files_containing(LAPTOP, "Anna Schmidt")) == ({}, [])
 
 
-def test_a_queued_new_text_survives_a_forget_that_did_not_know_it():
+def test_a_queued_new_text_survives_a_forget_only_under_a_key():
     @run
     async def _(world, laptop, office):
-        note = (await office("remember", text="zqmarker"))["id"]
+        note = (await office("remember", text="zqmarker", key="note"))["id"]
         for key in ("rewritten", "absent"):
             await office("remember", text="first", key=key)
         await disconnect(world)

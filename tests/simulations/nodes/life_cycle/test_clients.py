@@ -126,11 +126,13 @@ def test_in_the_model_an_expiry_erases_earlier_versions():
     assert (Model(held, 9).listed(), Model(held, 9).kept_texts()) == ([], set())
 
 
-def test_in_the_model_only_a_new_text_survives_a_concurrent_forget():
+def test_in_the_model_a_concurrent_new_text_needs_a_second_forget():
     tagged = write(2, text="a", targets=("1",), text_from=("1",))
     rewritten, forget = write(3, text="b", targets=("1",)), write(4, "forget", targets=("1",))
     held = Holdings(frozenset({write(1, text="a"), tagged, rewritten, forget}))
-    assert Model(held, 0).listed() == [rewritten]
+    assert (Model(held, 0).listed(), Model(held, 0).late_edits()) == ([rewritten], [])
+    ending = write(5, "forget", targets=("1",), is_ending=True)
+    assert Model(Holdings(held.logged | {ending}), 0).late_edits() == [rewritten]
 
 
 def test_in_the_model_a_queued_version_is_its_authors_and_a_queued_forget_is_everyones():
@@ -388,6 +390,26 @@ def test_the_nodes_agree_with_the_model_when(name):
     outcome = run(scripted(FOUND[name]))
     assert outcome.violations == ()
     assert "steps skipped" not in outcome.sometimes
+
+
+def test_the_nodes_forget_the_updates_that_were_concurrent_with_a_forget():
+    script = """
+        1 acme-1 remember in=acme/shared
+        2 acme-1 remember in=acme/shared
+        3 acme-1 put in=acme/shared key=door
+        4 acme-1 settle
+        5 acme-2 partition
+        6 acme-2 update of=1
+        7 acme-2 update of=3
+        8 acme-1 forget of=1
+        9 acme-1 forget of=3
+        10 acme-1 settle
+        11 acme-2 offline at=start
+        12 acme-2 update of=2 queue=yes
+        13 acme-1 forget of=2"""
+    outcome = run(scripted(script))
+    assert outcome.violations == ()
+    assert outcome.sometimes["late edits forgotten"]
 
 
 def test_a_forget_that_awaits_approval_during_a_restore_is_requested_again(monkeypatch):
