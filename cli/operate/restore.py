@@ -69,6 +69,7 @@ def restore(
     """
     from hive.importers.local_history import request_recheck
     from hive.node.inventory.restoring import restore_files, stage_backup, swap_in_staged
+    from hive.node.migrations import migrate_files
     from hive.store.import_log import ImportLog
 
     if not keys:
@@ -99,6 +100,7 @@ def restore(
         old = swap_in_staged(home)
         has_history = ImportLog(home).path.exists()
         restore_files(plain, home)
+        migrate_files(home)
         if not has_history:
             request_recheck(home)
     if old:
@@ -177,9 +179,11 @@ def _allow_reimport(home: Path, backup: Path, newer: LmdbStore | None, fresh: Pa
     """Lets memories that the backup lacks be imported again, except those that the replaced store
     has forgotten."""
     from hive.importers.earlier import Marks, allow_reimport, marks_file
+    from hive.node.migrations import migrate_files
     from hive.store.import_log import ImportLog
     from hive.store.lmdb.store import LmdbStore
 
+    migrate_files(home)
     log = ImportLog(home)
     if not (marks_file(home).exists() or log.path.exists()):
         return

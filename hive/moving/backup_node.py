@@ -21,7 +21,7 @@ from hive.node.config import NodeConfig
 from hive.node.home import NODE, Home, make_datagram_key
 from hive.node.identity.records import Identity, own_node, records_named
 from hive.node.inventory.restoring import restore_files
-from hive.node.migrations import migrate
+from hive.node.migrations import migrate, migrate_files
 from hive.node.node import Node, driven
 from hive.node.reporting.logs import Log
 from hive.store.backups.backup import restore
@@ -77,6 +77,7 @@ def _copy(backup: Path, home: Home) -> tuple[NodeConfig, FileKeyring]:
     home.keys.mkdir(mode=0o700, parents=True)
     restore(backup, home.store)
     restore_files(backup, home.path)
+    migrate_files(home.path)
     keyring = create_keyring(home.keys, make_unlock_file(home.keys, clocks.entropy), clocks.entropy)
     keyring.ensure(NODE)
     make_datagram_key(keyring)

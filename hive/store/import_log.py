@@ -25,7 +25,7 @@ from hive import system
 from hive.batches import batched
 from hive.errors import StoreError
 from hive.files import open_private, replace_file, sync_directory
-from hive.store.import_history import hash_name, marks_file, with_hashed_names
+from hive.store.import_history import hash_name
 
 CONTENT_BYTES_MAX: Final = 48 * 1_024
 SALT_TAG_BYTES: Final = 8
@@ -131,7 +131,6 @@ class ImportLog:
     """A home's file of blocks. Its methods wait for the disk."""
 
     def __init__(self, home: Path) -> None:
-        self._home = home
         self.path = home / "imports" / "history.log"
 
     def size_bytes(self) -> int:
@@ -144,7 +143,6 @@ class ImportLog:
 
         It also skips from each offset in `gaps` to its value.
         """
-        self._carry_over()
         if not self.path.exists():
             return
         prefix = f"{namespace} ".encode() if namespace else b""
@@ -187,7 +185,6 @@ class ImportLog:
     def append(self, blocks: Iterable[Block]) -> None:
         """Stores blocks durably. A repeated block has no effect on readers."""
         try:
-            self._carry_over()
             self.path.parent.mkdir(exist_ok=True, mode=0o700)
             with open(self.path, "ab", opener=open_private) as file:
                 fcntl.flock(file, fcntl.LOCK_EX)
@@ -202,6 +199,16 @@ class ImportLog:
                 f"import progress cannot be saved: {error.strerror}",
                 hint="free disk space, then run the import again to resume",
             ) from None
+
+    def create(self, blocks: Iterable[Block]) -> None:
+        """Writes a whole file at once, unless there is one. Raises `OSError`."""
+        folder = os.open(self.path.parent, os.O_RDONLY)
+        try:
+            fcntl.flock(folder, fcntl.LOCK_EX)
+            if not self.path.exists():
+                replace_file(self.path, _lines(blocks))
+        finally:
+            os.close(folder)
 
     def erase_namespaces(self, is_retired: Callable[[str], bool]) -> None:
         """Overwrites their lines with spaces, so that readers' offsets stay valid.
@@ -220,32 +227,16 @@ class ImportLog:
                 offset += len(line)
             system.fsync(file.fileno())
 
-    def _carry_over(self) -> None:
-        """Starts the file with the marks of a release before 0.9."""
-        marks = marks_file(self._home)
-        if self.path.exists() or not marks.exists():
-            return
-        folder = os.open(self.path.parent, os.O_RDONLY)
-        try:
-            fcntl.flock(folder, fcntl.LOCK_EX)
-            if not self.path.exists():
-                replace_file(self.path, _lines(_released_blocks(marks.read_bytes())), mode=0o600)
-        finally:
-            os.close(folder)
 
-
-def saved_blocks(folder: Path) -> list[Block]:
+def saved_blocks(folder: Path, if_missing: Callable[[], Iterable[Block]]) -> list[Block]:
     """The history in a backup, or in another home's folder `imports`, which is left unchanged.
 
     It ends with a `RECHECK` for each namespace, because peers may have later imports.
     """
     log = ImportLog(folder)
     log.path = folder / log.path.name
-    marks = folder / marks_file(folder).name
-    if log.path.exists():
-        blocks = list(dict.fromkeys(block for block, _ in log.read()))
-    else:
-        blocks = list(_released_blocks(marks.read_bytes())) if marks.exists() else []
+    found = (block for block, _ in log.read()) if log.path.exists() else if_missing()
+    blocks = list(dict.fromkeys(found))
     contents: dict[str, list[str]] = defaultdict(list)
     for block in blocks:
         contents[block.namespace].append(block.content)
@@ -287,24 +278,3 @@ def _lines(blocks: Iterable[Block]) -> bytes:
     return "".join(
         f"{block.namespace} {block.content} {block.digest}\n" for block in blocks
     ).encode()
-
-
-def _released_blocks(marks: bytes) -> Iterator[Block]:
-    """The marks that a manifest assigns to a namespace. The others stay on this machine."""
-    lines = with_hashed_names(marks).decode("ascii", "replace").split("\n")[:-1]
-    namespace_of: dict[str, str] = {}
-    kept: dict[str, list[str]] = defaultdict(list)
-    for line in lines:
-        if line[:1] in ("%", "*", "<", ">"):
-            with suppress(ValueError, TypeError, AttributeError, IndexError):
-                values = json.loads(line[2:])
-                namespace = values[1 if line[0] == ">" else 0].partition("\0")[0]
-                kept[namespace].append(line)
-                if line[0] == "%":
-                    namespace_of.update(dict.fromkeys(values[-1], namespace))
-    for line in lines:
-        if line[:1] in ("=", "?", "+") and (key := line.rpartition(" ")[2]) in namespace_of:
-            kept[namespace_of[key]].append(line)
-    for namespace, own in kept.items():
-        entry = ImportLogEntry.of(0, MARKS, "".join(f"{line}\n" for line in own))
-        yield from (Block(namespace, content) for content in entry.contents())

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -29,6 +30,7 @@ from hive.node.inventory.items import Retire
 from hive.node.inventory.stored import items_that, left_in_retirement
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.issuer.standby_role import InviteChain, KeyRecipient, StandbyRole
+from hive.node.migrations import saved_import_history
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.retirement.keys import held_keys
@@ -81,7 +83,8 @@ async def merge_backup(call: Call, lost: Member, store: Path, *, has_keys: bool)
     folder = store.parent if is_home else store
     with _opened(node, store) as reader:
         imports = ImportLog(folder).path.parent if is_home else folder
-        saved = SavedNode(reader, imports, _personal_namespace(call, Home(folder)))
+        read_imports = partial(saved_import_history, imports)
+        saved = SavedNode(reader, read_imports, _personal_namespace(call, Home(folder)))
         recovered = await recover_from(call, reader, is_retirement=True)
         lines = [f"{recovered.admitted_count:,} entries from the backup"]
         await _repeat_token_revocations(call, folder)

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from hive.errors import HiveError
 from hive.node.migrations import (
     step1_store_swap,
+    step2_import_marks,
     step3_tokens,
     step4_idempotency_keys,
     step5_project_file,
@@ -26,6 +27,7 @@ from hive.node.migrations import (
     step8_capture_marks,
 )
 from hive.node.postponed import Feature
+from hive.store.import_log import Block, saved_blocks
 
 if TYPE_CHECKING:
     from hive.node.assembly.parts import NodeParts
@@ -54,6 +56,11 @@ def migrate_for_repair(home: Path) -> None:
     step1_store_swap.run(home)
 
 
+def migrate_files(home: Path) -> None:
+    """Runs the steps that need no node. Call it before the store opens, and around a restore."""
+    step2_import_marks.run(home)
+
+
 async def migrate(node: NodeParts) -> None:
     """Runs the steps on an opened home, before it serves any call or peer."""
     for step in _STEPS:
@@ -66,3 +73,8 @@ async def migrate(node: NodeParts) -> None:
                 await node.postponed.finish(step.feature)
         except HiveError as error:
             node.log.write("error", "migration_failed", reason=str(error), hint=error.hint)
+
+
+def saved_import_history(folder: Path) -> list[Block]:
+    """The `saved_blocks` of a `--from` source of any release, which stays unchanged."""
+    return saved_blocks(folder, partial(step2_import_marks.blocks_in, folder))

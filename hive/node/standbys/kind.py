@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Sequence
-from pathlib import Path
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from hive.protocol.ports import StoreReader
+from hive.store.import_log import Block
 from hive.wire.ids import RecordId
 
 KEY_BYTES_MAX: Final = 512
@@ -27,8 +27,8 @@ class SavedNode(NamedTuple):
     """A backup, or the home of a stopped node."""
 
     store: StoreReader
-    imports: Path
-    """The folder with the files of the import history."""
+    read_imports: Callable[[], list[Block]]
+    """Returns its import history. Raises `OSError`."""
     namespace: str
     """Its setting of that name; empty if its settings are missing."""
 

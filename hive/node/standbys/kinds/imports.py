@@ -12,7 +12,7 @@ from hive.node.standbys.kind import Kind, Row, SavedNode
 from hive.node.standbys.kinds.base import SharingNode
 from hive.store.errors import fault_of
 from hive.store.import_index import ImportIndex, NamespaceIndex
-from hive.store.import_log import Block, ImportLog, saved_blocks
+from hive.store.import_log import Block, ImportLog
 
 
 class ImportHistory(Kind):
@@ -68,7 +68,7 @@ class ImportHistory(Kind):
 
     def saved_rows(self, saved: SavedNode) -> Iterable[Row]:
         try:
-            blocks = saved_blocks(saved.imports)
+            blocks = saved.read_imports()
         except OSError as error:
             raise fault_of(error) from None
         return [Row(block.digest.encode(), " ".join(block).encode()) for block in blocks]
