@@ -16,7 +16,6 @@ from hive.errors import Unauthenticated
 from hive.node import clocks
 from hive.node.concurrency.sqlite_file import SqliteFile
 from hive.node.credentials.tokens import token_hash
-from hive.node.hosts.project_table import decode_entries
 from hive.node.migrations import (
     migrate_for_repair,
     saved_import_history,
@@ -26,6 +25,7 @@ from hive.node.migrations import (
 )
 from hive.node.pool.request_keys import KEY_PREFIX
 from hive.node.pool.table import TABLE_FILE, PoolTable
+from hive.node.projects.project_table import decode_entries
 from hive.store.import_history import marks_file
 from hive.store.import_log import ImportLog
 from hive.store.lmdb.store import LmdbStore
