@@ -25,6 +25,7 @@ from hashlib import blake2b
 from itertools import islice
 from typing import Final, NamedTuple
 
+from hive.batches import batched
 from hive.memory.erasure.passages import Passages
 from hive.memory.erasure.terms import Term, word_runs
 from hive.store.import_log import CONTENT_BYTES_MAX, ImportLogEntry, is_id
@@ -185,7 +186,7 @@ class ErasedIndex:
 
 
 def _digests_in(clue: str) -> list[str]:
-    return [clue[at : at + DIGEST_LENGTH] for at in range(0, len(clue), DIGEST_LENGTH)]
+    return list(batched(clue, DIGEST_LENGTH))
 
 
 def _id_item(id: bytes) -> str:
