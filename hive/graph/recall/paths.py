@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import heapq
 from bisect import insort
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import chain, islice
 from math import fsum, inf, sqrt
@@ -281,9 +281,17 @@ class PathSearch:
             ]
         else:
             steps = self._first_steps(path)
+        # Steps of one reading differ only in their namespace. The budget ends before the surplus.
+        readable_count = LOOKUPS_PER_LINK * self._count + EMPTY_GROUP_COUNT_MAX
+        readings = Counter[tuple[str, ...]]()
         for step in steps:
-            self._push(step, 0)
-        return len({step.reading for step in steps})
+            reading = *step.reading, step.groups[-1].lane.org
+            readings[reading] += 1
+            if readings[reading] <= readable_count:
+                self._push(step, 0)
+            else:
+                self._lookups.limit_count += 1
+        return len(readings)
 
     def _first_steps(self, start: Path) -> list[Path]:
         groups = self._lookups.groups(start.orgs[0], [start.start.name], self._question.stems)
