@@ -20,6 +20,9 @@ from hive.errors import HiveError
 
 OK, FAILED, USAGE, REFUSED, UNREACHABLE, STORE, KEY, NOT_DURABLE = range(8)
 
+NAMED_COUNT_MAX: Final = 5
+"""How many names of a list a message shows."""
+
 
 _EXITS: Final[dict[str, int]] = {
     **dict.fromkeys(("WrongPassphrase", "MissingKey", "KeyExists", "ExposedKeys"), KEY),
@@ -119,10 +122,14 @@ def line(text: str, width: int) -> str:
     return flat if len(flat) <= width else flat[: max(width - 1, 0)] + "…"
 
 
-def first_few(names: Sequence[str], count: int = 5) -> str:
+def first_few(names: Sequence[str]) -> str:
     """Joins the first names with commas, and counts the rest: "a, b and 3 more"."""
-    shown = ", ".join(map(unbroken, names[:count]))
-    return f"{shown} and {len(names) - count:,} more" if len(names) > count else shown
+    shown = ", ".join(map(unbroken, names[:NAMED_COUNT_MAX]))
+    return (
+        f"{shown} and {len(names) - NAMED_COUNT_MAX:,} more"
+        if len(names) > NAMED_COUNT_MAX
+        else shown
+    )
 
 
 def counted(count: int, singular: str, plural: str = "") -> str:

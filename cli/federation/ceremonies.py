@@ -62,7 +62,7 @@ def make_card_file(
     output: Path,
     *,
     keepers: Sequence[Path],
-    custody: str = "",
+    custody: str,
     **wanted: Any,
 ) -> None:
     """Creates an organisation's keys and its public card. Idempotent."""

@@ -159,7 +159,7 @@ def _export(session: Session, first: int, last: int) -> tuple[list[bytes], int]:
     return lines, done - first + 1
 
 
-def export_log(session: Session, output: Path, first: int = 1, last: int = 0) -> None:
+def export_log(session: Session, output: Path, first: int, last: int) -> None:
     """Writes this node's whole log, or a segment of it."""
     lines, count = _export(session, first, last)
     write_made(session, output, b"\n".join([*lines, b""]), {"entries": count})
@@ -171,7 +171,7 @@ def _verify_file(path: Path) -> ChainVerifier:
 
 
 def verify_export(
-    session: Session, path: Path | None, federation: Path | None, after: Path | None = None
+    session: Session, path: Path | None, federation: Path | None, after: Path | None
 ) -> None:
     """Verifies an exported log or segment, or what this node holds."""
     trusted = read_founded(federation).state.federation if federation else None

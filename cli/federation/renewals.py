@@ -57,7 +57,7 @@ PRIVATE_ONLY = (
 
 
 def renew_at_node(
-    session: Session, directory: Path, descriptor: int | None, *, is_unattended: bool = False
+    session: Session, directory: Path, descriptor: int | None, *, is_unattended: bool
 ) -> None:
     """Signs a new issuer record based on the node's records, and submits it to the node."""
     keyring = opened(session, directory, descriptor)
@@ -171,7 +171,7 @@ def propose_rotation(
 
 
 def make_succession_file(
-    session: Session, directory: Path, federation: Path, output: Path, custody: str = ""
+    session: Session, directory: Path, federation: Path, output: Path, custody: str
 ) -> None:
     """Writes a holder's card for the next root. Idempotent."""
     keyring, founded = opened(session, directory), read_founded(federation)
@@ -198,8 +198,8 @@ def propose_successor(
     federation: Path,
     output: Path,
     without: Sequence[str],
-    added: Sequence[Path] = (),
-    threshold: int = 0,
+    added: Sequence[Path],
+    threshold: int,
 ) -> None:
     """A proposal of the root's successor."""
     founded = read_founded(federation)

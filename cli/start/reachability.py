@@ -18,7 +18,7 @@ from ..common.session import Session
 from ..mcp.connection import STOP_S, LocalNode
 
 
-def listen_address(session: Session, given: str | None, peers: Sequence[str] = ()) -> str:
+def listen_address(session: Session, given: str | None, peers: Sequence[str]) -> str:
     """An address with a fixed port, from which the node can reach `peers` or any machine."""
     settings = Home(session.home).settings()
     host, port = settings.listen, settings.tls_port

@@ -114,7 +114,7 @@ class LoneKeyTable:
 
     commits_soon = False
 
-    def __init__(self, home: Path, confirmed_ms: Callable[[], int] = clocks.now_ms) -> None:
+    def __init__(self, home: Path, confirmed_ms: Callable[[], int]) -> None:
         self._home = home
         self._confirmed_ms = confirmed_ms
         self._opened: PoolTable | None = None

@@ -50,13 +50,10 @@ class AgentSigner:
     custody_class = "ssh-agent"
     evidence = b""
 
-    def __init__(
-        self, socket_path: Path, public: PublicKey, deadline_s: float = DEADLINE_S
-    ) -> None:
+    def __init__(self, socket_path: Path, public: PublicKey) -> None:
         self.public = public
         self._socket_path = socket_path
-        self._deadline_s = deadline_s
-        if all(key.public != public for key in list_keys(socket_path, deadline_s)):
+        if all(key.public != public for key in list_keys(socket_path, DEADLINE_S)):
             raise MissingKey(
                 f"the agent at {socket_path} does not hold key {public.digest.hex()[:12]}",
                 hint="add it with ssh-add, and see `ssh-add -l`",
@@ -66,7 +63,7 @@ class AgentSigner:
         """Asks the agent, about 0.6 ms; longer where a person confirms."""
         message = signing_bytes(label, subject)
         body = bytes([_SIGN]) + _string(_blob(self.public)) + _string(message) + bytes(4)
-        reader = _ask(self._socket_path, body, _SIGNED, self._deadline_s)
+        reader = _ask(self._socket_path, body, _SIGNED, DEADLINE_S)
         signature = _Reader(reader.string())
         if signature.string() != _TYPE:
             raise _wrong("signed with an unexpected algorithm")

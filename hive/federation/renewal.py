@@ -178,10 +178,10 @@ def propose_succession(
     cards: Sequence[Card],
     founded: Founded,
     now_ms: int,
-    without: Sequence[str] = (),
+    without: Sequence[str],
     *,
-    added: Sequence[Card] = (),
-    threshold: int = 0,
+    added: Sequence[Card],
+    threshold: int,
 ) -> bytes:
     """R(k+1) for its holders: who sent a card gets its committed key, the others keep theirs.
 

@@ -71,9 +71,9 @@ class Relocated:
         self,
         lives: Mapping[str, Life],
         preference: Callable[[str], int],
-        forgotten: Container[bytes] = (),
-        expired: Container[bytes] = (),
-        unlinked_copies: Iterable[tuple[bytes, bytes]] = (),
+        forgotten: Container[bytes],
+        expired: Container[bytes],
+        unlinked_copies: Iterable[tuple[bytes, bytes]],
     ) -> None:
         """`forgotten` and `expired` are the versions whose end also applies to their copies.
 

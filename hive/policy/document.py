@@ -344,7 +344,7 @@ def check(source: str) -> Policy:
     return policy
 
 
-def from_cedar(rules: str, namespace: str = "") -> str:
+def from_cedar(rules: str, namespace: str) -> str:
     """The policy file for bare Cedar rules; by default, for the outermost namespace they name."""
     _require_plain(rules)
     namespace = namespace or min(cedar.namespaces_named(rules), key=len, default="")

@@ -35,7 +35,7 @@ def bounded_counts(
     query: Query,
     expired_ms: Mapping[str, int],
     bounds: Bounds,
-    void_rows: Sequence[int] = (),
+    void_rows: Sequence[int],
 ) -> dict[str, int]:
     """Exact counts, which must not leave the node: of every public label, or of those found."""
     counts = bound(*table.matches(query, expired_ms, void_rows), bounds)

@@ -40,7 +40,7 @@ def merged_page(
     empty: SearchIndex,
     lists: Sequence[Sequence[Entry]],
     query: Query,
-    offset: int = 0,
+    offset: int,
     reranker: Reranker | None = None,
 ) -> Page:
     """The best of all lists, without entries that are irrelevant or fail the query's filter.

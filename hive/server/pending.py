@@ -32,7 +32,7 @@ class PendingClient(Protocol):
 class PendingClients:
     """The pending connections of one listener. `name` starts the names of its log events."""
 
-    def __init__(self, limit: int, log: Log, name: str, descriptor_min: int = 0) -> None:
+    def __init__(self, limit: int, log: Log, name: str, descriptor_min: int) -> None:
         self._descriptor_min = descriptor_min
         self._limit = limit
         self._log = log

@@ -23,16 +23,14 @@ _SIGNED_COUNT: Final = 64
 _PAGE: Final = bytes(4_096)
 
 
-def verifies_per_second(
-    seconds: float = SLICE_S, clock: Callable[[], float] = process_time
-) -> float:
+def verifies_per_second(clock: Callable[[], float] = process_time) -> float:
     """Bare libsodium verifications of messages as hive signs them, one thread, a CPU second."""
     key = Ed25519Key(bytes(range(32)))
     messages = [
         signing_bytes("delta", digest("bench", bytes((number,)))) for number in range(_SIGNED_COUNT)
     ]
     signed = [key.sign_bytes(message) + message for message in messages]
-    return rate(lambda: _verify_all(signed, key.public.octets), seconds, clock) * _SIGNED_COUNT
+    return rate(lambda: _verify_all(signed, key.public.octets), SLICE_S, clock) * _SIGNED_COUNT
 
 
 def _verify_all(signed: list[bytes], public_key: bytes) -> None:

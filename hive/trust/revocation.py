@@ -109,8 +109,8 @@ class _Entry:
 class RevocationIndex:
     """All admitted revocations by subject. `TrustState` limits their number."""
 
-    def __init__(self, pages: SealPages | None = None) -> None:
-        self.pages = pages or SealPages(lambda revocation: (), lambda id: None)
+    def __init__(self, pages: SealPages) -> None:
+        self.pages = pages
         self._by_subject: dict[bytes, list[_Entry]] = {}
         self._sorted: tuple[RecordId, ...] | None = ()
         self._ids: dict[RecordId, _Entry] = {}

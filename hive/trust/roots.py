@@ -95,10 +95,6 @@ def first_root(
     freshness_issuers: Sequence[bytes],
     freshness_threshold: int,
     not_before_ms: int,
-    voters: Sequence[bytes] = (),
-    rail_faults: int = 0,
-    rail_quorum: int = 0,
-    life_ms: int = ROOT_LIFE_MS,
 ) -> RootRecord:
     """R(0), unsigned; its id becomes the federation's."""
     return RootRecord(
@@ -112,11 +108,11 @@ def first_root(
         next_digests=tuple(next_digests),
         freshness_threshold=freshness_threshold,
         freshness_issuers=tuple(freshness_issuers),
-        voters=tuple(voters),
-        rail_faults=rail_faults,
-        rail_quorum=rail_quorum,
+        voters=(),
+        rail_faults=0,
+        rail_quorum=0,
         not_before_ms=not_before_ms,
-        not_after_ms=not_before_ms + life_ms,
+        not_after_ms=not_before_ms + ROOT_LIFE_MS,
     )
 
 
@@ -128,7 +124,6 @@ def next_root(
     next_digests: Sequence[bytes],
     next_threshold: int,
     not_before_ms: int,
-    life_ms: int = ROOT_LIFE_MS,
 ) -> RootRecord:
     """R(k+1), unsigned, with new keys and dates. The other fields are those of `old`."""
     return dataclasses.replace(
@@ -141,7 +136,7 @@ def next_root(
         next_digests=tuple(next_digests),
         next_threshold=next_threshold,
         not_before_ms=not_before_ms,
-        not_after_ms=not_before_ms + life_ms,
+        not_after_ms=not_before_ms + ROOT_LIFE_MS,
     )
 
 

@@ -41,9 +41,9 @@ class Now:
     wall_us: WallUs
 
 
-def hlc_at(wall_us: int, counter: int = 0) -> Hlc:
+def hlc_at(wall_us: int) -> Hlc:
     """The stamp of a wall time in microseconds."""
-    return Hlc((wall_us // MILLISECOND_US) << COUNTER_BITS | counter)
+    return Hlc((wall_us // MILLISECOND_US) << COUNTER_BITS)
 
 
 @overload

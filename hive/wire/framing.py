@@ -21,7 +21,7 @@ def frame(payload: bytes) -> bytes:
 class FrameReader:
     """Cuts a stream into frames; raises `MalformedFrame` at a length beyond the cap."""
 
-    def __init__(self, frame_bytes_max: int = FRAME_BYTES_MAX) -> None:
+    def __init__(self, frame_bytes_max: int) -> None:
         self._frame_bytes_max = frame_bytes_max
         self._buffer = bytearray()
 

@@ -32,7 +32,7 @@ async def post(world, node, key, operation, /, **arguments):
     if api.router:
         response = await api.router.at_primary(*request, UNLIMITED, key)
     else:
-        with closing(LoneKeyTable(api.node.home.path)) as table:
+        with closing(LoneKeyTable(api.node.home.path, confirmed_ms=clocks.now_ms)) as table:
             run = partial(api.call, operation, arguments)
             response = await IdempotentCalls(api).respond(table, key, *request, run)
     return json.loads((await idempotency.to_response(response)).body)

@@ -20,6 +20,7 @@ from hive.api.read_gate import ReadGate, changes_nothing
 from hive.api.registry import find_operation
 from hive.errors import HiveError
 from hive.memory.stored_text import Stored, sources_in
+from hive.node import clocks
 from hive.wire.ids import DeltaId
 from simulations.nodes.retirements.templates import set_policy
 from tests.support.api import valid_calls
@@ -225,7 +226,7 @@ class Checker:
             if not has_retry_key(request):
                 return await api.call(name, arguments, api.identify(None, request.agent))
             caller = api.as_agent(request.agent or "")
-            with closing(LoneKeyTable(api.node.home.path)) as table:
+            with closing(LoneKeyTable(api.node.home.path, confirmed_ms=clocks.now_ms)) as table:
                 call = partial(api.call, name, arguments)
                 asked = retry_key, find_operation(name), arguments, caller
                 response = await IdempotentCalls(api).respond(table, *asked, call)

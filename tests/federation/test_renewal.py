@@ -133,7 +133,7 @@ def succession(
             return stream.bits(8 * count).to_bytes(count, "big")
 
         cards.append(make_succession_card(keyrings[name], own, root, entropy))
-    return propose_succession(cards, founded, at_ms)
+    return propose_succession(cards, founded, at_ms, added=(), threshold=0, without=())
 
 
 def test_each_successive_root_can_sign_valid_records(
@@ -227,4 +227,4 @@ def test_a_card_that_reveals_no_committed_key_is_refused(
 ) -> None:
     card = make_card(keyrings["acme"], name="acme", namespaces=("acme",))
     with pytest.raises(StateError, match="does not reveal the key"):
-        propose_succession([card], founded, NOW_MS + DAY_MS)
+        propose_succession([card], founded, NOW_MS + DAY_MS, added=(), threshold=0, without=())

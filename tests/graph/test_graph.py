@@ -159,12 +159,13 @@ def test_senseless_bodies_are_ignored(index):
         Query(results.contradictions, (None, False)),
     ],
 )
-def test_a_hub_is_cut_short_at_a_point_that_unreadable_links_do_not_move(index, query):
+def test_a_hub_is_cut_short_at_a_point_that_unreadable_links_do_not_move(index, query, monkeypatch):
     feed(index, [link("hub", f"n{number}", 2) for number in range(300)])
-    page = Pager(steps=100).page(index, COMMONS, query, 1_000, None)
+    monkeypatch.setattr("hive.graph.query.paging.STEP_COUNT_MAX", 100)
+    page = Pager().page(index, COMMONS, query, 1_000, None)
     assert (page.truncated, page.cursor) == (True, None)
     feed(index, [link("hub", f"s{number}", 1, "acme", "secret") for number in range(50)])
-    assert Pager(steps=100).page(index, COMMONS, query, 1_000, None) == page
+    assert Pager().page(index, COMMONS, query, 1_000, None) == page
 
 
 @pytest.mark.slow

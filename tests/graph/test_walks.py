@@ -93,10 +93,11 @@ def test_a_long_timeline_is_ordered_by_start_and_then_by_stamp(index):
     assert [link["object"] for link in page.items] == sorted(starts, key=starts.get)
 
 
-def test_a_page_that_reaches_the_work_limit_still_resolves_aliases(index):
+def test_a_page_that_reaches_the_work_limit_still_resolves_aliases(index, monkeypatch):
     feed(index, [alias("One", "n1", "acme")])
     feed(index, [fact(f"Hub|r|n{number}", at_ms=1 + number) for number in range(50)])
-    page = Pager(steps=20).page(index, COMMONS, around("Hub", 1, "out"), 100, None)
+    monkeypatch.setattr("hive.graph.query.paging.STEP_COUNT_MAX", 20)
+    page = Pager().page(index, COMMONS, around("Hub", 1, "out"), 100, None)
     assert (page.truncated, page.cursor) == (True, None)
     assert [link["object_entity"] for link in page.items[:3]] == ["n0", "One", "n2"]
 

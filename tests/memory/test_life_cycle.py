@@ -136,7 +136,7 @@ def test_a_key_joins_concurrent_first_versions(replica, write):
     replica.add(later, earlier)
     assert replica.heads(earlier) == [later.id]
     assert replica.heads(earlier, as_of_ms=1) == [earlier.id]
-    by_key = LifeReader(replica.index, 0).of_key("n", key_digest("n", ORG, "k"))
+    by_key = LifeReader(replica.index, 0).of_key("n", key_digest("n", ORG, "k"), newest_count=0)
     assert by_key.stored_ids == [earlier.id, later.id]
 
 

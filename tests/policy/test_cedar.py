@@ -27,7 +27,9 @@ def test_a_rule_that_fails_denies(condition):
 
 
 def test_a_bare_cedar_file_covers_namespaces_that_did_not_exist_yet():
-    policy = document.check(document.from_cedar(forbid('resource in Hive::Namespace::"org/a"')))
+    policy = document.check(
+        document.from_cedar(forbid('resource in Hive::Namespace::"org/a"'), namespace="")
+    )
     assert policy.namespace == "org/a"
     assert cedar.denial(policy.rules, Request("recall", "org/a/new/deeper"))
     assert not cedar.denial(policy.rules, Request("recall", "org/ab"))

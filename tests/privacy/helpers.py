@@ -21,4 +21,4 @@ def memory(number, text="otter", replaces=None, author=b"a", org=b"acme", **fiel
 def counts(records, unit="memory", bounds=None, expired_ms=0, **fields):
     table, query = RecordTable(unit), Query(salt=bytes(32), namespace="n", **fields)
     table.add((Held(row, delta, State.LIVE), org) for row, (delta, org) in enumerate(records))
-    return bounded_counts(table, query, {"n": expired_ms}, bounds or Bounds(9, 9))
+    return bounded_counts(table, query, {"n": expired_ms}, bounds or Bounds(9, 9), void_rows=())

@@ -49,7 +49,7 @@ def test_receipts_pass_two_other_holders(in_world):
         written = await world.call(
             BELL, "remember", text="four copies", namespace="commons", durability="quorum:4"
         )
-        assert verify_acknowledgement(written, None, world.now_ms)["problems"] == []
+        assert verify_acknowledgement(written, None, world.now_ms, known=())["problems"] == []
         id = await forgotten_everywhere(world, BELL)
         assert await erasure_states(world, BELL, id) == dict.fromkeys(world.names, "erased")
 

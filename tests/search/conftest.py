@@ -2,7 +2,7 @@ from contextlib import closing
 
 import pytest
 
-from hive.search.index import SearchIndex
+from hive.search.index import SearchIndex, SearchIndexConfig
 from tests.search.helpers import ON_POSTGRES, Memories
 from tests.search.ranking.helpers import Store
 
@@ -17,7 +17,7 @@ def make_index(request):
     from hive.store.postgres.database import Database
 
     with closing(Database(url, b"org", b"node")) as database:
-        yield lambda embedder: PostgresIndex(database, embedder)
+        yield lambda embedder: PostgresIndex(database, embedder, SearchIndexConfig())
 
 
 @pytest.fixture
@@ -40,6 +40,10 @@ def backend(request, monkeypatch):
         monkeypatch.setattr(sketch, "SEGMENT_TERMS", 200)
     with closing(Database(url, b"org", b"node")) as database:
         monkeypatch.setattr(
-            Memories, "open_index", lambda _, *model: index.PostgresIndex(database, *model)
+            Memories,
+            "open_index",
+            lambda _, embedder, config=None: index.PostgresIndex(
+                database, embedder, config or SearchIndexConfig()
+            ),
         )
         yield request.param

@@ -15,12 +15,12 @@ def test_next_stamp_is_above_the_newest_and_not_behind_the_wall(newest: int, wal
 
 
 def test_full_counter_advances_the_millisecond() -> None:
-    full = hlc_at(5_000, 0xFFFF)
+    full = hlc_at(5_000) | 0xFFFF
     assert hlc_wall_us(next_hlc(full, 5_000)) == 6_000
 
 
 def test_stamp_is_too_far_ahead_only_beyond_the_bound() -> None:
     wall_us = 1_700_000_000_000_000
     edge = wall_us + HLC_AHEAD_MS_MAX * 1_000
-    assert not is_too_far_ahead(hlc_at(edge, 0xFFFF), wall_us)
+    assert not is_too_far_ahead(hlc_at(edge) | 0xFFFF, wall_us)
     assert is_too_far_ahead(hlc_at(edge + 1_000), wall_us)

@@ -37,9 +37,9 @@ class TooLarge(Invalid):
     """A value exceeds a default limit."""
 
 
-def require_bounded(value: object, schema: Schema, depth: int = 0) -> None:
+def require_bounded(value: object, schema: Schema) -> None:
     """Raises `Invalid` for the first part of a value that exceeds a limit."""
-    _require_bounded(value, schema, depth, _Allowance(VALUE_COUNT_MAX))
+    _require_bounded(value, schema, 0, _Allowance(VALUE_COUNT_MAX))
 
 
 @dataclass(slots=True)

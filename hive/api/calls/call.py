@@ -462,7 +462,7 @@ class Call:
         self.granted.update(found)
         return found
 
-    def readable_among(self, names: Iterable[str], *, as_agent: bool = False) -> list[str]:
+    def readable_among(self, names: Iterable[str], *, as_agent: bool) -> list[str]:
         """Those that `namespaces`, or else `agent_namespaces`, would list if they are stored."""
         found = [name for name in names if not self.scope.hides(name)]
         if self.sees_everything and not as_agent:

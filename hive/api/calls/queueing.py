@@ -90,7 +90,7 @@ async def write_or_queue(
     namespace: str,
     drafts: Sequence[Draft],
     write: Callable[[], Awaitable[tuple[DeltaId, ...]]],
-    before_queueing: Callable[[Sequence[DeltaId]], Awaitable[None]] | None = None,
+    before_queueing: Callable[[Sequence[DeltaId]], Awaitable[None]] | None,
 ) -> tuple[tuple[DeltaId, ...], tuple[Queued, ...]]:
     """Returns the ids of the drafts, and their entries in the outbox if they were queued."""
     node, agent = call.node, call.chain

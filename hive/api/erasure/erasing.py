@@ -149,7 +149,7 @@ class Erasure:
                 outcome = "requested"
             self.outcomes |= {delta.id: outcome for delta in deltas}
 
-    async def remove_bytes(self, *, is_due: bool = False) -> None:
+    async def remove_bytes(self, *, is_due: bool) -> None:
         """Runs an erasure pass now, instead of within `erase_within_s`.
 
         `is_due` says that text outside any delta was removed.

@@ -60,7 +60,7 @@ class ForgetFilter:
     """The filter of one call."""
 
     def __init__(
-        self, call: Call, prefix: str, wanted: RecallFilter, contains: str, links: bool = False
+        self, call: Call, prefix: str, wanted: RecallFilter, contains: str, links: bool
     ) -> None:
         """With `links`, it also takes the matching links and entity statements."""
         self._call = call

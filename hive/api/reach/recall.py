@@ -34,7 +34,7 @@ def _retargeted(entry: Entry, edits: Sequence[Version]) -> Entry:
 
 
 async def recall_everywhere(
-    call: Call, command: Recall, timeout_s: float, offset: int = 0
+    call: Call, command: Recall, timeout_s: float, offset: int
 ) -> tuple[Recalled, ReachReport]:
     text, filter, is_keyword = command.text, command.filter, command.is_keyword
     question = WhereQuestion.of(

@@ -68,7 +68,7 @@ class LifeReader:
                 lives.append(self.of(held))
         return [each for life in lives for each in life.versions]
 
-    def of_key(self, namespace: str, key_digest: bytes, newest_count: int = 0) -> Life:
+    def of_key(self, namespace: str, key_digest: bytes, newest_count: int) -> Life:
         families = self._table.with_key(key_digest)
         return self.of_family(families[0], namespace, newest_count) if families else Life((), 0)
 

@@ -98,13 +98,11 @@ class Pager:
 
     def __init__(
         self,
-        steps: int = STEP_COUNT_MAX,
         view: Callable[[GraphIndex, Scope, int], View] = View,
         pause: Callable[[], None] = lambda: None,
     ) -> None:
         """Queries call `pause` regularly. Meanwhile others may run, and rows may be added."""
         self._view = view
-        self._steps = steps
         self._pause = pause
         self._suspended: dict[tuple[str, Scope], tuple[Result[Any], Iterator[Result[Any]]]] = {}
         self._reset_count = 0
@@ -119,7 +117,7 @@ class Pager:
         last_row, _ = index.newest_ahead() or (index.last_row, b"")
 
         def new_graph() -> Graph:
-            view = self._view(index, scope, self._steps)
+            view = self._view(index, scope, STEP_COUNT_MAX)
             view.share_index(Sharing(self._pause, last_row))
             return Graph(view)
 

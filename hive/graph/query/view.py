@@ -262,7 +262,7 @@ class View:
             yield Hop(hlc, id, row, origins[origin].org, far, via)
 
     def hops_by_validity(
-        self, end: End, name: str, org: str | None, via: str = ""
+        self, end: End, name: str, org: str | None, via: str
     ) -> Iterator[tuple[int, Hop]]:
         """`hops_at`, each after the start of its interval, in that order.
 
@@ -391,7 +391,7 @@ class View:
     def _of_org(self, org: str | None) -> str:
         return "" if org is None else f" AND l.org = {self._index.orgs[org]}"
 
-    def links_after(self, hlc: int = 0, id: bytes = b"") -> Iterator[Link]:
+    def links_after(self, hlc: int, id: bytes) -> Iterator[Link]:
         """All links in order of their stamps, after a position."""
         lookups = [AFTER_POSITION]
         if self._is_narrow:

@@ -614,7 +614,7 @@ class GraphIndex:
                 found[Fact(*fields)] = id
         return found
 
-    def has_links_or_marks(self, ids: Iterable[str], terms: Iterable[int] | None = None) -> bool:
+    def has_links_or_marks(self, ids: Iterable[str], terms: Iterable[int] | None) -> bool:
         """Whether there is a link (with one of the `terms`), or a mark or version of a hex id."""
         if self._counted_at != (version := (self.db, self.db.total_changes)):
             sql = """SELECT EXISTS (SELECT 1 FROM links) OR EXISTS (SELECT 1 FROM marks)

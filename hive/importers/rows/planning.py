@@ -201,9 +201,9 @@ def plan_rows(
     records: Sequence[Record],
     withheld: Mapping[str, Reason],
     *,
-    admitted: Container[str] = (),
-    keep_old: bool = False,
-    sync: bool = False,
+    admitted: Container[str],
+    keep_old: bool,
+    sync: bool,
 ) -> RowPlan:
     """`withheld` and `admitted` have contents. An admitted row never replaces another content."""
     plan = RowPlan()

@@ -75,7 +75,7 @@ def write_read_log(manifest: Manifest, signature: bytes, bundle: bytes) -> bytes
 
 
 def verify_read_log(
-    untrusted: bytes, trusted_root: Digest | None, now_ms: int, known: Sequence[bytes] = ()
+    untrusted: bytes, trusted_root: Digest | None, now_ms: int, known: Sequence[bytes]
 ) -> dict[str, Any]:
     """Checks a file offline and returns a report. The arguments are those of `verify_bundle`."""
     try:

@@ -163,7 +163,7 @@ def cited_records(deltas: Iterable[Delta], forks: Iterable[ForkProof] = ()) -> t
 def needed_records(
     trust: TrustState,
     cited: Iterable[RecordId],
-    kept: Callable[[RecordId], bytes | None] = lambda _: None,
+    kept: Callable[[RecordId], bytes | None],
     *,
     with_revocations: bool = True,
 ) -> tuple[bytes, ...]:

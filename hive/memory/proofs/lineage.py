@@ -49,7 +49,7 @@ def write_lineage(id: bytes, bundle: bytes) -> bytes:
 
 
 def verify_lineage(
-    untrusted: bytes, trusted_root: Digest | None, now_ms: int, known: Sequence[bytes] = ()
+    untrusted: bytes, trusted_root: Digest | None, now_ms: int, known: Sequence[bytes]
 ) -> tuple[BundleReport, LineageReport]:
     """Like `verify_bundle`, and checks that every ancestor is present and valid.
 

@@ -129,7 +129,7 @@ class DurabilityProof(Record):
 
 
 def verify_acknowledgement(
-    acknowledgement: Any, trusted_root: Digest | None, now_ms: int, known: Sequence[bytes] = ()
+    acknowledgement: Any, trusted_root: Digest | None, now_ms: int, known: Sequence[bytes]
 ) -> dict[str, Any]:
     """Checks the JSON result of a write offline. The other arguments are `verify_bundle`'s.
 

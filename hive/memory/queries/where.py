@@ -75,9 +75,9 @@ class Group:
 Clause = Condition | Group
 
 
-def flatten(metadata: Mapping[str, Any], above: str = "") -> Iterator[Field]:
+def flatten(metadata: Mapping[str, Any]) -> Iterator[Field]:
     """A field for each value at any depth of objects, and for each element of a list."""
-    return _fields(metadata, _hasher(above), _hasher(above, of_elements=True))
+    return _fields(metadata, _hasher(""), _hasher("", of_elements=True))
 
 
 def _fields(

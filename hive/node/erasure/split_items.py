@@ -86,11 +86,9 @@ async def pieces_of(
     return dict(found)
 
 
-async def with_whole_items(
-    node: Memories, some: list[Held], also: Iterable[Item] = ()
-) -> list[Held]:
-    """The deltas, followed by the other pieces of their items and of those in `also`."""
-    pieces = (held for each in (await pieces_of(node, some, also)).values() for held in each)
+async def with_whole_items(node: Memories, some: list[Held]) -> list[Held]:
+    """The deltas, followed by the other pieces of their items."""
+    pieces = (held for each in (await pieces_of(node, some, ())).values() for held in each)
     return list({held.delta.id: held for held in (*some, *pieces)}.values())
 
 

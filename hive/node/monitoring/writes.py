@@ -88,9 +88,7 @@ def _setting_refusal(node: Node, namespace: str) -> Refusal | None:
     return None
 
 
-def default_writes(
-    node: Node, count_max: int = NAMESPACE_COUNT_MAX, *, namespaces: Sequence[str] = ()
-) -> dict[str, Refusal | None]:
+def default_writes(node: Node, *, namespaces: Sequence[str] = ()) -> dict[str, Refusal | None]:
     """The default agent's outcome by namespace; empty without an agent.
 
     Without `namespaces`, it tries the default one first, and then the agent's prefixes.
@@ -105,7 +103,7 @@ def default_writes(
     allowed = (each for each in others if chain.allows(REMEMBER, each, node.own.region, now_ms))
     wanted = namespaces or (node.settings.namespace, *allowed)
     names = list(filter(is_namespace, dict.fromkeys(wanted)))
-    return {name: write_refusal(node, agent, name) for name in names[:count_max]}
+    return {name: write_refusal(node, agent, name) for name in names[:NAMESPACE_COUNT_MAX]}
 
 
 def writes_status(node: Node) -> View:

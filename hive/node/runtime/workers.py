@@ -14,6 +14,7 @@ import trio
 from hive.protocol.machine import Check
 from hive.trust.crypto.keys import signing_bytes, verify_bytes
 
+THREAD_COUNT: Final = 2
 INLINE_COUNT_MAX: Final = 16
 """The most signatures verified on the event loop. They take about one time slice."""
 
@@ -31,8 +32,8 @@ def check_all(checks: Sequence[Check]) -> tuple[bool, ...]:
 class Verifiers:
     """A bounded number of verifying threads."""
 
-    def __init__(self, thread_count: int = 2) -> None:
-        self._limiter = trio.CapacityLimiter(thread_count)
+    def __init__(self) -> None:
+        self._limiter = trio.CapacityLimiter(THREAD_COUNT)
 
     async def verify(self, checks: Sequence[Check]) -> tuple[bool, ...]:
         """Checks a batch in a worker thread."""

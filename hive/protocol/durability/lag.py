@@ -40,7 +40,7 @@ from hive.protocol.refusals import Refusal
 from hive.protocol.state.stalls import Work
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_wall_us
 from hive.wire.codec import Array
-from hive.wire.ids import Digest, Inception, PeerId
+from hive.wire.ids import Digest, PeerId
 from hive.wire.schema import Record, record
 
 LOG_COUNT_MAX: Final = 131_072
@@ -86,11 +86,9 @@ class LagMonitor(Component):
     def __init__(
         self,
         collector: ReceiptCollector,
-        agents: Iterable[Inception] = (),
         *,
         store_later: Callable[[Iterable[Write]], None],
     ) -> None:
-        """`agents` is ignored: the store says which logs this node writes."""
         super().__init__(collector.core)
         self._collector, self._placement = collector, collector.placement
         self._logs = OwnLogs(

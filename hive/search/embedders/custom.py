@@ -57,9 +57,7 @@ class CustomEmbedder:
     dimensions = DIMENSIONS
     is_reproducible = False
 
-    def __init__(
-        self, source: Source, saved: Path | None, prefixes: tuple[str, str] = ("", "")
-    ) -> None:
+    def __init__(self, source: Source, saved: Path | None, prefixes: tuple[str, str]) -> None:
         """`prefixes` go before questions and before texts. This does not run the model."""
         self._source, self._saved = source, saved
         self._question_prefix, self._text_prefix = prefixes

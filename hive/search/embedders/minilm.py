@@ -91,7 +91,7 @@ class MiniLmEmbedder:
     dimensions = DIMENSIONS
     is_reproducible = False
 
-    def __init__(self, model: Path | None, cache: Path, variant: Model = ENGLISH_MODEL) -> None:
+    def __init__(self, model: Path | None, cache: Path, variant: Model) -> None:
         """`model` is the folder with the files, or None for the hub. `cache` keeps the graph."""
         self.name = f"{variant.name.lower()}/int8/1"
         self.languages = variant.languages

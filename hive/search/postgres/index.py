@@ -153,12 +153,10 @@ class PostgresIndex:
     unsaved_count = 0
     size_bytes = 0
 
-    def __init__(
-        self, database: Database, embedder: Embedder, config: SearchIndexConfig | None = None
-    ) -> None:
+    def __init__(self, database: Database, embedder: Embedder, config: SearchIndexConfig) -> None:
         """Opens the index, and empties it if another model or analyser built it."""
         self._database, self._embedder = database, embedder
-        self._config = config or SearchIndexConfig()
+        self._config = config
         self._sketch = Sketch(embedder.dimensions)
         self._changing = threading.RLock()
         """Makes a change of the table and the same change of the sketch one step."""

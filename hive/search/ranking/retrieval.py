@@ -315,7 +315,7 @@ class Retrieval:
         rows: list[int] = mentions.tolist() if len(mentions) <= NAME_MENTIONS_MAX else []
         return rows
 
-    def _best(self, positions: Integers, count: int, *, is_distinct: bool = True) -> list[int]:
+    def _best(self, positions: Integers, count: int, *, is_distinct: bool) -> list[int]:
         """The positions with the highest scores; if distinct, the first of each statement."""
         depth = count
         while True:

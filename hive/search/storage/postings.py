@@ -151,7 +151,7 @@ class SealedPostings(NamedTuple):
 
 
 def joined_postings(
-    lookups: Iterable[tuple[int, Iterable[Piece]]], count_min: int = 1
+    lookups: Iterable[tuple[int, Iterable[Piece]]], count_min: int
 ) -> dict[int, Posting]:
     """Joins the pieces of each term. Each lookup comes with the offset of its slots."""
     pieces: dict[int, list[Piece]] = {}

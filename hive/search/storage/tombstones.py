@@ -45,7 +45,7 @@ class TombstoneLog:
                     system.fsync(file.fileno())
                     sync_directory(self._path.parent)
 
-    def keep_above(self, row_id: int, saved_count: int | None = None) -> None:
+    def keep_above(self, row_id: int, saved_count: int) -> None:
         """Drops what a snapshot up to `row_id` holds; a later row may still be on its way.
 
         Only the first `saved_count` rows were in the log when the snapshot began.

@@ -343,7 +343,7 @@ class VectorIndex:
 
     # Loading and repairing segments.
 
-    def load_segments(self, names: Collection[str], lock: Lock = NO_LOCK) -> None:
+    def load_segments(self, names: Collection[str], lock: Lock) -> None:
         """Loads these namespaces, except damaged ones."""
         for held, columns in self.segmented():
             if held.name in names:

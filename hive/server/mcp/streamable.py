@@ -30,9 +30,7 @@ BATCH_COUNT_MAX: Final = 16
 class McpEndpoint:
     """An ASGI application. It relies on the HTTP guard for the token, Host, Origin and limits."""
 
-    def __init__(
-        self, api: Api, on_long_poll: Callable[[Scope], None] = lambda scope: None
-    ) -> None:
+    def __init__(self, api: Api, on_long_poll: Callable[[Scope], None]) -> None:
         self._api, self._on_long_poll = api, on_long_poll
         self._managers = {
             profile: StreamableHTTPSessionManager(

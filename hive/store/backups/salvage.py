@@ -46,7 +46,7 @@ _ROW_BOUND: Final = (SCRUBBED_META, progress.SCRUBBED_META, COMMITS_META)
 """Metadata that counts rows, which the new store numbers differently."""
 
 
-def salvage(damaged: Path, fresh: Path, discarded: Sequence[str] = ()) -> bool:
+def salvage(damaged: Path, fresh: Path, discarded: Sequence[str]) -> bool:
     """Returns whether all of it could be read. Leaves out metadata with these name prefixes."""
     command = [sys.executable, "-m", __name__, str(damaged), str(fresh), *discarded]
     return subprocess.run(command, capture_output=True, check=False).returncode == 0

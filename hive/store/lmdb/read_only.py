@@ -40,8 +40,8 @@ class ReadOnlyStore(LmdbStore):
 
     is_read_only = True
 
-    def __init__(self, directory: Path, config: LmdbStoreConfig | None = None) -> None:
-        self.config, self.directory = config or LmdbStoreConfig(), directory
+    def __init__(self, directory: Path, config: LmdbStoreConfig) -> None:
+        self.config, self.directory = config, directory
         with ExitStack() as stack:
             _share_lock(directory, stack)
             require_sound_file(directory / DATA_FILE, was_killed=False)

@@ -114,7 +114,7 @@ class TlsStreams:
             await self._await_acceptance(stream)
         return stream
 
-    async def dial_tunnel(self, address: Address, source: str | None = None) -> FrameStream:
+    async def dial_tunnel(self, address: Address, source: str | None) -> FrameStream:
         """An unauthenticated stream for datagrams, from the local address `source` if given."""
         tls = await self._connect(address, self._contexts.tunnel_client, source)
         return self._tunnel_stream(tls, address)

@@ -29,6 +29,7 @@ from hive.wire.ids import DIGEST_BYTES, Digest, digest
 from hive.wire.schema import Record, label_of_untrusted, record
 
 USES_MAX: Final = 1_000
+INVITE_COUNT_MAX: Final = 1_024
 ENTRY_COUNT_MAX: Final = 16_384
 _WRAPPED_BYTES_MAX: Final = RECORD_BYTES_MAX - 64
 
@@ -155,12 +156,10 @@ class InviteLedger:
 
     def __init__(
         self,
-        invite_count_max: int = 1_024,
         last_use_seen: Callable[[Digest], int] = lambda invite: 0,
         is_name_taken: Callable[[str], bool] = lambda name: False,
         is_exposed: Callable[[Digest], bool] = lambda invite: False,
     ) -> None:
-        self._invite_count_max = invite_count_max
         self._last_use_seen = last_use_seen
         self._is_name_taken = is_name_taken
         self._is_exposed = is_exposed
@@ -183,7 +182,7 @@ class InviteLedger:
             kept = [x for x in self._issued.values() if not x.is_cancelled and x not in replaced]
             if not self._has_room(uses, kept):
                 raise StateError(
-                    f"the limit of {self._invite_count_max} open invites, or of {ENTRY_COUNT_MAX} "
+                    f"the limit of {INVITE_COUNT_MAX} open invites, or of {ENTRY_COUNT_MAX} "
                     "uses, has been reached",
                     hint="cancel some with `hive invite NAME --cancel`, or wait until they expire",
                 )
@@ -216,7 +215,7 @@ class InviteLedger:
 
     def _has_room(self, uses: int, issued: Iterable[IssuedInvite]) -> bool:
         rows = [1 + each.uses_max for each in issued]
-        return len(rows) < self._invite_count_max and sum(rows) + 1 + uses <= ENTRY_COUNT_MAX
+        return len(rows) < INVITE_COUNT_MAX and sum(rows) + 1 + uses <= ENTRY_COUNT_MAX
 
     def _drop_expired(self, now_ms: int, uses: int) -> None:
         """Prepares for a new invite with this many uses."""

@@ -133,7 +133,6 @@ def make_org(
     not_before_ms: int,
     assertions: Sequence[str] = (),
     node_quota: int = NODE_QUOTA,
-    life_ms: int = ORG_LIFE_MS,
 ) -> OrgRecord:
     """An org's first record, to be signed by the root's holders (`roots.sign_proposal`)."""
     return OrgRecord(
@@ -152,7 +151,7 @@ def make_org(
         assertions=tuple(assertions),
         node_quota=node_quota,
         not_before_ms=not_before_ms,
-        not_after_ms=not_before_ms + life_ms,
+        not_after_ms=not_before_ms + ORG_LIFE_MS,
     )
 
 
@@ -164,10 +163,8 @@ def make_issuer(
     next_key_digest: Digest,
     capabilities: Sequence[Capability],
     not_before_ms: int,
-    regions: Sequence[str] = (),
-    life_ms: int = ISSUER_LIFE_MS,
 ) -> Signed[IssuerRecord]:
-    """An issuer of the org; regions left empty are the org's."""
+    """An issuer of the org, for all of the org's regions."""
     record = IssuerRecord(
         federation=org.record.federation,
         inception=identity_of(IssuerRecord, Inception(org.record.inception), key, next_key_digest),
@@ -177,10 +174,10 @@ def make_issuer(
         next_key_digest=next_key_digest,
         generation=0,
         previous=b"",
-        regions=tuple(regions) or org.record.regions,
+        regions=org.record.regions,
         capabilities=narrowed(capabilities_of(org.record), capabilities),
         not_before_ms=not_before_ms,
-        not_after_ms=not_before_ms + life_ms,
+        not_after_ms=not_before_ms + ISSUER_LIFE_MS,
     )
     return sign_record(record, *signers)
 
@@ -191,7 +188,6 @@ def renew_issuer(
     old: Signed[IssuerRecord],
     *,
     not_before_ms: int,
-    life_ms: int = ISSUER_LIFE_MS,
 ) -> Signed[IssuerRecord]:
     """The same key and generation with new dates."""
     record = dataclasses.replace(
@@ -199,7 +195,7 @@ def renew_issuer(
         org_record=org.id,
         previous=renewal_of(old),
         not_before_ms=not_before_ms,
-        not_after_ms=not_before_ms + life_ms,
+        not_after_ms=not_before_ms + ISSUER_LIFE_MS,
     )
     return sign_record(record, *signers)
 

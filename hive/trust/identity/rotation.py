@@ -83,7 +83,6 @@ def renew_org(
     old: Signed[OrgRecord],
     *,
     not_before_ms: int,
-    life_ms: int = ORG_LIFE_MS,
 ) -> OrgRecord:
     """The same keys, rights and generation with new dates, to be signed by the root's holders."""
     return dataclasses.replace(
@@ -91,7 +90,7 @@ def renew_org(
         root_record=root.id,
         previous=renewal_of(old),
         not_before_ms=not_before_ms,
-        not_after_ms=not_before_ms + life_ms,
+        not_after_ms=not_before_ms + ORG_LIFE_MS,
     )
 
 

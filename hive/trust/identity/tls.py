@@ -98,17 +98,13 @@ def issue_leaf(
     record: NodeRecord,
     issuer: IssuerRecord,
     issuer_key: CertificateSigner,
-    tls_key: PublicKey | None = None,
 ) -> bytes:
-    """The DER leaf of a node record, signed by the issuer whose key is at hand.
-
-    `tls_key` replaces the record's key if a TLS library cannot use that one.
-    """
+    """The DER leaf of a node record, signed by the issuer whose key is at hand."""
     if issuer_key.public != issuer.key:
         raise ConfigError(
             "the key does not match the issuer record", hint="unlock the issuer's own key"
         )
-    key = tls_key or record.key
+    key = record.key
     record_id = record.id_of(record.to_body())
     issuer_public = _to_library(issuer.key)
     builder = (

@@ -242,7 +242,7 @@ def test_an_access_review_lists_who_passes_the_read_check(served):
 
 
 def verify(content):
-    return read_log_file.verify_read_log(content, None, clocks.read().wall_us // 1_000)
+    return read_log_file.verify_read_log(content, None, clocks.read().wall_us // 1_000, known=())
 
 
 def altered(content, change):

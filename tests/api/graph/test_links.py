@@ -110,7 +110,7 @@ def test_graph_traversal_never_passes_through_links_that_the_agent_may_not_read(
             down = (await node.call("lineage", id=first))["descendants"]
             assert [(x["id"], x["parents"]) for x in down] == [(hidden, [first]), (last, [hidden])]
             bundle = base64.b64decode((await node.call("lineage_bundle", id=last))["bundle"])
-            _, report = verify_lineage(bundle, None, clocks.read().wall_us // 1_000)
+            _, report = verify_lineage(bundle, None, clocks.read().wall_us // 1_000, known=())
             assert (report.count, report.first_broken) == (3, None)
 
     run(main)

@@ -43,7 +43,9 @@ def scene() -> tuple[Gate, Pen]:
 def bundle(*deltas: Delta, forks=(), trust: TrustState | None = None) -> bytes:  # type: ignore[no-untyped-def]
     gate, _ = scene()
     return write_bundle(
-        needed_records(trust or gate.trust, cited_records(deltas, forks)), deltas, forks
+        needed_records(trust or gate.trust, cited_records(deltas, forks), kept=lambda _: None),
+        deltas,
+        forks,
     )
 
 
@@ -106,7 +108,7 @@ def test_one_bundle_has_one_encoding() -> None:
     gate, pen = scene()
     first = pen.write("a")
     second = pen.write("b", after=first)
-    records = needed_records(gate.trust, cited_records([first, second]))
+    records = needed_records(gate.trust, cited_records([first, second]), kept=lambda _: None)
     assert write_bundle(records, [first, second]) == write_bundle(records, [second, first, first])
 
 
@@ -223,9 +225,9 @@ def test_a_bundle_includes_records_evicted_from_the_trust_state() -> None:
     for envelope in gate.federation.records:
         trust.admit(envelope, START_MS)
     kept = {signed.id: signed.to_bytes() for signed in (pen.agent, pen.node)}
-    assert verdicts(write_bundle(needed_records(trust, cited_records([old])), [old])) == [
-        ("refused", "chain_unknown")
-    ]
+    assert verdicts(
+        write_bundle(needed_records(trust, cited_records([old]), kept=lambda _: None), [old])
+    ) == [("refused", "chain_unknown")]
     whole = write_bundle(needed_records(trust, cited_records([old]), kept.get), [old])
     assert verdicts(whole) == [("valid", "")]
 
@@ -272,7 +274,11 @@ def test_a_record_that_was_forged_is_named_and_its_deltas_are_refused() -> None:
     pen = Pen(gate.federation, forged, gate.node, key("eve"), key("gate"))
     delta = pen.write()
     whole = write_bundle(
-        (*needed_records(gate.trust, cited_records([delta])), forged.to_bytes()), [delta]
+        (
+            *needed_records(gate.trust, cited_records([delta]), kept=lambda _: None),
+            forged.to_bytes(),
+        ),
+        [delta],
     )
     report = verify_bundle(whole, Digest(gate.federation.id), START_MS)
     assert [record.label for record in report.refused_records] == ["agent"]

@@ -222,7 +222,7 @@ def test_watchers_leave_slots_for_their_own_calls_on_the_control_socket(watched,
 
 @pytest.mark.parametrize("is_stalled", [False, True])
 def test_a_client_that_returns_its_slot_displaces_only_a_stalled_one(is_stalled):
-    pending = PendingClients(1, Mock(), "control")
+    pending = PendingClients(1, Mock(), "control", descriptor_min=0)
     first = Mock(is_stalled=lambda: is_stalled)
     second = Mock()
     assert pending.readmit(first)

@@ -44,13 +44,14 @@ def test_a_cached_hit_shows_new_evidence_and_is_dropped_when_it_is_forgotten(hom
     run(main)
 
 
-def test_the_least_recently_used_memory_is_evicted(home):
+def test_the_least_recently_used_memory_is_evicted(home, monkeypatch):
     async def main():
         async with living(home, is_online=False) as node:
             written = await node.call("remember_many", items=[{"text": x} for x in "abc"])
             ids = list(map(bytes.fromhex, written["ids"]))
             a, b, c = (MemoryCache().decoded(node.node.store.delta(id)) for id in ids)
-            cache = MemoryCache(2 * a.size_bytes)
+            monkeypatch.setattr("hive.node.presentation.memory_cache.BYTES_MAX", 2 * a.size_bytes)
+            cache = MemoryCache()
             for each in (a, b, a, c):
                 cache.put(each)
             assert list(map(cache.get, ids)) == [a, None, c]

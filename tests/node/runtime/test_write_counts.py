@@ -112,7 +112,7 @@ def test_a_reply_does_not_grow_with_revocations_or_renewals(in_world):
             await world.settle()
         after = await write(world)
         assert len(json.dumps(after)) <= len(json.dumps(before)) + 100  # less than any record
-        assert verify_acknowledgement(after, None, world.now_ms)["is_valid"]
+        assert verify_acknowledgement(after, None, world.now_ms, known=())["is_valid"]
 
     in_world(scenario, names=NAMES)
 

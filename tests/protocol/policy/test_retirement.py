@@ -55,7 +55,9 @@ def test_every_node_purges_it_and_a_replica_that_returns_revives_nothing(world):
     kept = world.write(world.eu, KEPT).ids
     world.until(lambda: holds(world.eu, others) and holds(world.us, kept) and anchored(world.eu))
     deltas = [held.delta for held in world.us.store.rows_after(Row(0), 100)]
-    bundle = write_bundle(needed_records(world.us.peer.core.trust, cited_records(deltas)), deltas)
+    bundle = write_bundle(
+        needed_records(world.us.peer.core.trust, cited_records(deltas), kept=lambda _: None), deltas
+    )
     first = world.propose(OLD, "audit_reads = true")  # a first policy waits for every node
     assert world.vote(world.eu, first) == world.vote(world.bell, first) == ""
     world.until(lambda: world.state(first, world.us) == "active")

@@ -41,13 +41,17 @@ def test_the_cross_encoder_prefers_the_answer(cache):
 def test_a_folder_needs_no_network_and_a_damaged_graph_is_rebuilt(
     cache, tmp_path, offline, monkeypatch
 ):
-    expected = MiniLmEmbedder(None, cache).embed(["otters"])
+    expected = MiniLmEmbedder(None, cache, variant=ENGLISH_MODEL).embed(["otters"])
     (tmp_path / ENGLISH_MODEL.name).symlink_to(ENGLISH_MODEL.locate(None))
     offline()
     (graph,) = cache.glob(f"{ENGLISH_MODEL.name}*")
     with pytest.raises(StoreError):
-        MiniLmEmbedder(tmp_path, graph / "not a directory").embed(["x"])
+        MiniLmEmbedder(tmp_path, graph / "not a directory", variant=ENGLISH_MODEL).embed(["x"])
     graph.write_bytes(graph.read_bytes()[:-1])
-    assert (MiniLmEmbedder(tmp_path, cache).embed(["otters"]) == expected).all()
+    assert (
+        MiniLmEmbedder(tmp_path, cache, variant=ENGLISH_MODEL).embed(["otters"]) == expected
+    ).all()
     monkeypatch.setattr(minilm_onnx, "build", lambda path: pytest.fail("built again"))
-    assert (MiniLmEmbedder(tmp_path, cache).embed(["otters"]) == expected).all()
+    assert (
+        MiniLmEmbedder(tmp_path, cache, variant=ENGLISH_MODEL).embed(["otters"]) == expected
+    ).all()

@@ -9,7 +9,7 @@ from hive.errors import StoreError
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import compile_where, flatten
 from hive.search.backend import Attributes, Entry, Query
-from hive.search.index import SearchIndex
+from hive.search.index import SearchIndex, SearchIndexConfig
 from hive.search.ranking.page import build_page
 from hive.search.storage.signs import Probe
 from tests.search.helpers import EMBEDDER
@@ -32,7 +32,7 @@ def database(postgres_url):
 
 @pytest.fixture
 def index(database):
-    return postgres_index.PostgresIndex(database, EMBEDDER)
+    return postgres_index.PostgresIndex(database, EMBEDDER, SearchIndexConfig())
 
 
 def fill(index, items):
@@ -55,7 +55,7 @@ def test_the_best_word_matches_are_found_whatever_their_age(index, database):
     weak = [(f"report {n} mentions a valve and a pump among many things", {}) for n in range(2_100)]
     strong = [(f"valve pump valve pump {n}", {}) for n in range(4)]
     fill(index, [*strong[:1], *weak, *strong[1:3], *weak[:300], *strong[3:]])
-    restarted = postgres_index.PostgresIndex(database, EMBEDDER)
+    restarted = postgres_index.PostgresIndex(database, EMBEDDER, SearchIndexConfig())
     for each in (index, restarted):
         for is_keyword in (True, False):
             found = rows(each, "valve pump", is_keyword=is_keyword, count=4)

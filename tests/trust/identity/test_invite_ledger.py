@@ -71,8 +71,9 @@ def test_a_new_invite_cancels_the_unused_one_for_the_same_name() -> None:
     assert refusal.reason is InviteReason.CANCELLED
 
 
-def test_ledger_is_bounded_and_expired_invites_make_room() -> None:
-    small = InviteLedger(1)
+def test_ledger_is_bounded_and_expired_invites_make_room(monkeypatch) -> None:
+    monkeypatch.setattr("hive.trust.identity.invite_ledger.INVITE_COUNT_MAX", 1)
+    small = InviteLedger()
     small.issue(invite(), NOW_MS)
     other = invite(secret=b"t" * 32, name="third")
     with pytest.raises(StateError):
@@ -87,9 +88,10 @@ def test_ledger_is_bounded_and_expired_invites_make_room() -> None:
 
 @pytest.mark.parametrize(("count_max", "is_kept"), [(2, True), (1, False)])
 def test_a_clock_that_is_years_ahead_drops_invites_only_from_a_full_ledger(
-    count_max: int, is_kept: bool
+    count_max: int, is_kept: bool, monkeypatch
 ) -> None:
-    issued = InviteLedger(count_max)
+    monkeypatch.setattr("hive.trust.identity.invite_ledger.INVITE_COUNT_MAX", count_max)
+    issued = InviteLedger()
     issued.confirmed_ms = lambda now_ms: NOW_MS
     issued.issue(invite(), NOW_MS)
     later_ms = NOW_MS + 1_000 * DAY_MS

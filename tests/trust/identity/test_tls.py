@@ -104,13 +104,6 @@ def test_only_the_issuers_own_key_issues() -> None:
         issue_leaf(RECORD, ISSUER, ed25519_key("other"))
 
 
-def test_a_leaf_can_carry_a_separate_tls_key() -> None:
-    stand_in = ed25519_key("stand-in").public
-    leaf = issue_leaf(RECORD, ISSUER, ISSUER_KEY, stand_in)
-    assert verify_leaf(leaf, RECORD, ISSUER.key)
-    assert leaf_key_untrusted(leaf) == stand_in
-
-
 def test_a_trust_anchor_is_refused_as_a_leaf() -> None:
     with pytest.raises(MalformedFrame):
         read_leaf_untrusted(issuer_anchor(ISSUER))

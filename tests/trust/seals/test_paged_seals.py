@@ -29,7 +29,10 @@ def test_a_bundle_needs_the_seal_page_that_covers_its_log():
     scene.send_deltas()
     scene.revoke(scene.pages)
     trust, deltas = scene.node.peer.core.trust, scene.logs[1]
-    records, pages = needed_records(trust, cited_records(deltas)), [*needed_pages(trust, deltas)]
+    records, pages = (
+        needed_records(trust, cited_records(deltas), kept=lambda _: None),
+        [*needed_pages(trust, deltas)],
+    )
     assert len(pages) == 1
 
     def reasons(envelopes):

@@ -42,7 +42,7 @@ def test_its_chains_end_with_the_last_valid_record_in_either_order(is_root_first
     renewed = sign_record(renew_org(root, FED.org, not_before_ms=LATER_MS + 1), *holders)
     admitted(state, renewed, LATER_MS)
     verifier = TrustState(state.federation, TrustConfig())
-    for envelope in needed_records(state, [issuer.id]):
+    for envelope in needed_records(state, [issuer.id], kept=lambda _: None):
         assert isinstance(verifier.admit(envelope, LATER_MS), Admitted)
     assert verifier.chain_of(issuer.id) == state.chain_of(issuer.id)
     assert state.chain_of(issuer.id).not_after_ms == issuer.record.not_after_ms
