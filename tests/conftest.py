@@ -174,6 +174,8 @@ def any_release(monkeypatch):
     """Lets this process's clients drive a node of an earlier release, which they would refuse."""
 
     def head(verb, credentials):
+        if not (credentials.token or credentials.agent):
+            return {"verb": verb}  # the only form that the first release knows
         return {"operation": verb, "token": credentials.token, "as_agent": credentials.agent}
 
     monkeypatch.setattr("hive.client.requests._head", head)

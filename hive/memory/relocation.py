@@ -43,7 +43,7 @@ from hive.wire.ids import DeltaId
 WITHDRAWN: Final = "withdrawn from this namespace"
 """The start of a withdrawal's reason."""
 MOVED_WITHOUT_LINK: Final = "the project moved"
-"""The reason with which release 0.6 forgot a memory after copying it under an unrelated id."""
+"""The reason of a stored forget whose memory has an *unlinked copy*, under an unrelated id."""
 
 
 class Placed(NamedTuple):
