@@ -53,9 +53,6 @@ class ErasureBlock(NamedTuple):
     """Empty in a block of release 0.12."""
     items: list[str]
 
-    def id_prefixes(self) -> list[bytes]:
-        return [b64decode(item[1:13]) for item in self.items if item[0] == "v"]
-
 
 class ErasedVersion(NamedTuple):
     id_prefix: bytes

@@ -42,7 +42,8 @@ def test_popped_keys_are_left_out_and_the_keys_of_damaged_tables_return(folder):
                 assert states(client, DAMAGED) == [("kept", "current")]
             eventually(lambda: b.taxonomy(prefix=SHARED["namespace"])["total"] == 2)
             assert states(b, SHARED) == [("open job", "current"), ("taken", "current")]
-            assert succeeds(b.remember, "2", key="k", if_version=MADE["provisional"])["changed"]
+            condition = {"if_version": MADE["provisional"], "check_locally": True}
+            assert succeeds(b.remember, "2", key="k", **condition)["changed"]
 
 
 def test_a_moved_home_marks_a_forgotten_source_and_warns_of_its_former_federation(folder):

@@ -68,10 +68,10 @@ async def status(call: Call) -> View:
     await await_first_lease(call.node)
     call.warnings += key_backups.signing_warnings(call.node)
     rows = await replication_status(call.node.driver)
-    report = reports.status(call.node, held)
-    report["store"]["namespaces"] = await call.node.driver.erased_scopes.visible(
-        report["store"]["namespaces"]
-    )
+    report, visible = reports.status(call.node, held), call.node.driver.erased_scopes.visible
+    report["store"]["namespaces"] = await visible(report["store"]["namespaces"])
+    provided = report["providers"]["provided"]
+    report["providers"]["provided"] = {name: provided[name] for name in await visible([*provided])}
     return {**report, "shared_digest": shared.hex(), "replication": rows}
 
 

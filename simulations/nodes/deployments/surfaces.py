@@ -46,7 +46,7 @@ def agent_reads(order: Order, id: str) -> dict[str, tuple[str, dict[str, Any]]]:
 def operator_reads(order: Order) -> dict[str, tuple[str, dict[str, Any]]]:
     subject = {"term": order.customer, "prefix": order.namespace, "allow_broad": True}
     return {
-        "bundle": ("bundle", {"namespace": order.namespace}),
+        "bundle": ("bundle", {"namespace": order.namespace, "children": False}),
         "dashboard": ("dashboard_search", {"text": order.customer}),
         "subject export": ("subject_export", subject),
     }

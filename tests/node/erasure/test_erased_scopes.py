@@ -39,6 +39,7 @@ def test_no_node_shows_the_id_until_the_user_returns(was_emptied):
         await two.write("Drinks water", USERS, scope_id=ANN)
         await one.write("Drinks tea", USERS, scope_id="bo@example.org")
         await world.settle()
+        await world.advance(60)  # until the nodes have announced what they provide
         if was_emptied:
             await one.forget_matching(namespace=USERS, scope_id=ANN)
         assert ANN in json.dumps(await one.taxonomy())
