@@ -189,6 +189,6 @@ def _written(output: Path, made: Mapping[str, Any], number: int) -> dict[str, An
         "file": str(file),
         "bytes": len(content),
         "count": made["count"],
-        "damaged": made["damaged"],  # the originals of a move have neither key
-        "residency": made["residency"],
+        "damaged": made.get("damaged", 0),  # the originals of a move have neither key
+        "residency": made.get("residency", {}),
     }
