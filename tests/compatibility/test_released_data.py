@@ -1,10 +1,13 @@
 """Files made by each release open whole."""
 
+import os
 from pathlib import Path
 
 import pytest
 
 from hive import HiveError, NotFound, connect
+from hive.node.home import Home
+from hive.node.migrations import saved_import_history
 from tests.compatibility.release import PROTOCOL_6, PROTOCOL_7, since
 from tests.support.postgres.postgres_world import is_in_files, sql
 from tests.support.tiers import first_by_default
@@ -47,6 +50,21 @@ def test_home_opens_whole_and_keeps_its_identity(hive, in_place, expected, home)
     assert_includes(status, expected[home]["status"])
     assert status["node"]["peer"] == expected[home]["peer"]
     assert_whole_and_writable(hive, home, expected[home])
+
+
+@pytest.mark.integration
+def test_a_read_only_home_opens_and_stays_unchanged(hive, in_place, expected, monkeypatch):
+    def contents():
+        return {path: path.read_bytes() for path in Path("laptop").rglob("*") if path.is_file()}
+
+    access = os.access
+    monkeypatch.setattr(os, "access", lambda path, mode: mode != os.W_OK and access(path, mode))
+    Home(Path("laptop")).prepare()  # adds `.gitignore`, which only a real read-only volume refuses
+    before = contents()
+    assert_includes(hive("log --home laptop"), expected["laptop"]["log"])
+    hive("token list --home laptop")
+    saved_import_history(Path("laptop/imports"))  # as `hive retire --from` reads it
+    assert contents() == before
 
 
 def test_laptop_home_opens_after_all_its_records_expired(hive, in_place, expected, set_age):
