@@ -32,7 +32,6 @@ from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durab
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.operation import Cost, Operation, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import QUEUED_WARNING
 from hive.api.calls.results import Receipts, WrittenIds
 from hive.api.calls.schema import Range
@@ -40,6 +39,7 @@ from hive.errors import NotYetDurable
 from hive.memory.deltas.delta import ACTION_OF, Header, Kind
 from hive.memory.deltas.log import Head, Held, State
 from hive.memory.proofs.storage_receipts import DurabilityProof
+from hive.node.concurrency.pacing import paced_map
 from hive.node.monitoring.writes import describe_holders
 from hive.node.presentation.views import View
 from hive.protocol.commands import Declined

@@ -8,7 +8,7 @@ from typing import Final
 
 import trio
 
-from hive.api.calls.pacing import paced_map, to_base64
+from hive.api.calls.pacing import to_base64
 from hive.errors import DAMAGED_HINT, ConfigError, StateError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.audit import is_read_log
@@ -25,6 +25,7 @@ from hive.memory.proofs.bundle import (
     parse_bundle_untrusted,
     write_bundle,
 )
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.erased_scopes import has_content
 from hive.node.node import Node
 from hive.node.presentation.views import View, is_damaged, log_of

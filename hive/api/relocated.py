@@ -12,10 +12,10 @@ from collections.abc import Sequence
 
 from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import PREFIX_MATCH_COUNT_MAX, Call
-from hive.api.calls.pacing import paced_map
 from hive.errors import NotFound
 from hive.memory.deltas.log import Held, State
 from hive.memory.sharing import Role
+from hive.node.concurrency.pacing import paced_map
 from hive.node.projects.copies import Copies
 from hive.node.projects.layouts import Layout
 from hive.trust.capability import covers_namespace

@@ -8,11 +8,11 @@ from typing import Final, cast
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.charters import org_names
 from hive.api.governance import read_index
 from hive.errors import HiveError
 from hive.federation.file import issuers_of
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.former_holders import former_holders
 from hive.node.node import Node
 from hive.trust.records import RevocationRecord

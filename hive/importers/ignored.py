@@ -25,9 +25,7 @@ class _Tree(NamedTuple):
     options: tuple[str, ...] = ()
 
 
-def ignored_files(
-    folder: Path, files: Sequence[Path], unreadable: Sequence[Path] = ()
-) -> list[Path]:
+def ignored_files(folder: Path, files: Sequence[Path], unreadable: Sequence[Path]) -> list[Path]:
     """Those of the files and `unreadable` folders that git ignores.
 
     Nested repositories count, and so does a `.gitignore` outside any repository. A link is ignored

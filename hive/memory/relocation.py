@@ -339,8 +339,8 @@ def relocation_draft(
     destination: Life | None,
     new_id: CurrentId,
     *,
-    keeps_text: bool = False,
-    first: bytes = b"",
+    keeps_text: bool,
+    first: bytes,
 ) -> Draft:
     """The draft that reissues a delta in another namespace. Raises `MalformedFrame`.
 

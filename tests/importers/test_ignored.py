@@ -26,7 +26,10 @@ def notes(request, tmp_path):
 
 
 def ignored_names(folder, *names):
-    return [file.name for file in ignored_files(folder, [folder / name for name in names])]
+    return [
+        file.name
+        for file in ignored_files(folder, [folder / name for name in names], unreadable=())
+    ]
 
 
 def wrap_git(tmp_path, monkeypatch, program):

@@ -13,11 +13,11 @@ from typing import Any, Final
 import trio
 
 from hive.api.calls.arguments import require_namespace
-from hive.api.calls.pacing import paced_map
 from hive.errors import ConfigError, StateError, StoreError
 from hive.federation.file import remedy_of
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks, config
+from hive.node.concurrency.pacing import paced_map
 from hive.node.credentials.public_key import parse_public_key
 from hive.node.home import AGENT_PREFIX, make_pair, require_names
 from hive.node.identity.agent_table import (
@@ -429,7 +429,7 @@ def own_agent(node: Node, name: str) -> Signed[AgentRecord]:
     return signed
 
 
-async def join_agent(node: Node, invite_text: str, custody: str = "") -> AgentRecord:
+async def join_agent(node: Node, invite_text: str, custody: str) -> AgentRecord:
     """Enrols an agent by invite. It becomes the default agent if there is none yet."""
     invite = read_invite(invite_text.encode(), clocks.read().wall_us // 1_000)
     _require_fitting(node, invite)

@@ -8,13 +8,13 @@ from hive.api.calls.arguments import Prefix
 from hive.api.calls.call import Call, CallScope
 from hive.api.calls.drafts import question
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Hit, NamespaceCount, Recollection
 from hive.api.calls.schema import Range
 from hive.api.charters import org_names
 from hive.api.memories.reading import Count, recollection, taxonomy
 from hive.api.memories.scoping import internal_namespaces
 from hive.errors import StateError
+from hive.node.concurrency.pacing import paced_map
 from hive.node.monitoring import status
 from hive.node.node import Node
 from hive.node.presentation.views import View

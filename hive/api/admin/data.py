@@ -14,12 +14,13 @@ from hive.api.calls.arguments import Encoded, Id
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import from_base64, paced_map
+from hive.api.calls.pacing import from_base64
 from hive.api.cut_off.recovering import may_import
 from hive.batches import batched_by_size
 from hive.errors import ConfigError, HiveError, StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.memory.namespaces import unchosen_children
+from hive.node.concurrency.pacing import paced_map
 from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources import key_backups
 from hive.node.presentation.labels import listed_names

@@ -16,11 +16,10 @@ from hive.api.calls.arguments import ITEM_COUNT_MAX, DryRun, Encoded, Id, Prefix
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import forgetting
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.erasure.forgetting import Reason
 from hive.api.erasure.leftovers import Leftovers
 from hive.api.governance import enable_solo, read_index, require_protocol, solo_charter
-from hive.api.memories.versions import version_ids
+from hive.api.lookup import version_ids
 from hive.api.policy.actions import policy_action, policy_approve
 from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.cards import ORG_KEY, ROOT_KEY
@@ -37,6 +36,7 @@ from hive.memory.deltas.authority import for_departed
 from hive.memory.deltas.delta import PERMANENT_KINDS, Kind
 from hive.memory.deltas.log import Held, State
 from hive.node.approvals.pending_writes import request_approval
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.split_items import with_whole_items
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.node import Node

@@ -14,7 +14,7 @@ from hive.api.admin.own_entries import OwnEntries, read_own_entries
 from hive.api.calls.arguments import Id
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map, to_base64
+from hive.api.calls.pacing import to_base64
 from hive.api.cut_off.lookup import restorable
 from hive.api.cut_off.restoring import restored_as
 from hive.errors import MalformedFrame, NotFound, StateError, StoreError
@@ -23,6 +23,7 @@ from hive.memory.deltas.delta import ACTION_OF, Delta, Kind
 from hive.memory.moved import original_body
 from hive.memory.proofs.bundle import parse_bundle_untrusted, write_bundle
 from hive.memory.reissue import origins_of
+from hive.node.concurrency.pacing import paced_map
 from hive.node.home import ROOT
 from hive.node.identity.agent_table import AgentFilter
 from hive.node.inventory.declarations import GOVERNANCE_LOG

@@ -9,12 +9,12 @@ from typing import Annotated, Any, TypedDict
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Id, Offset, digits_of
 from hive.api.calls.call import Call, agent_name
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import state_of
 from hive.api.calls.schema import Range
 from hive.errors import NotFound, StateError
 from hive.memory.deltas.delta import Kind
 from hive.memory.stored_text import TextSource, stored
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.protocol.policy.queued_writes import Queued
 

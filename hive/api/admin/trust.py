@@ -15,7 +15,6 @@ from hive.api.admin.tokens import LIFETIME_S_MAX, create_tokens
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Encoded
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Pattern, Range
 from hive.api.governance import require_listed_key
 from hive.api.hosts.invites import (
@@ -33,6 +32,7 @@ from hive.errors import ConfigError
 from hive.federation.file import lineage
 from hive.federation.renewal import revoked_issuers
 from hive.node import clocks
+from hive.node.concurrency.pacing import paced_map
 from hive.node.home import ISSUER, NODE
 from hive.node.identity.agent_table import NEVER_MS, AgentFilter
 from hive.node.issuer.head_collector import WAIT_S

@@ -7,13 +7,13 @@ from typing import Annotated, Final, TypedDict
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Warned
 from hive.api.charters import org_names
 from hive.api.erasure.holders import Holders
 from hive.api.roster_gaps import warn_of_roster_gaps
 from hive.errors import StateError
 from hive.memory.deltas.delta import Header
+from hive.node.concurrency.pacing import paced_map
 from hive.node.identity.agent_table import AgentFilter
 from hive.protocol.roster.members import Member
 from hive.trust.capability import covers_namespace

@@ -18,7 +18,7 @@ from hive.api.calls.arguments import Cursor, HistoryFilters, Id, Prefix, Time
 from hive.api.calls.call import Call
 from hive.api.calls.filters import parse_filter
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map, to_base64
+from hive.api.calls.pacing import to_base64
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
 from hive.errors import ConfigError, StateError
@@ -34,6 +34,7 @@ from hive.memory.proofs.bundle import (
     write_bundle,
 )
 from hive.memory.reissue import first_signed_ms, origins_of
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.erased_scopes import shown_name
 from hive.node.home import NODE
 from hive.node.trust import signing

@@ -14,9 +14,9 @@ from typing import Final
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.errors import NotFound, NotYetReplicated
 from hive.memory.namespaces import is_namespace
+from hive.node.concurrency.pacing import paced_map
 from hive.protocol.commands import Subscribe
 
 STOP_CHECK_S: Final = 1.0

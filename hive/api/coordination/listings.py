@@ -10,7 +10,6 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final, TypeVar
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import UNCONFIRMED_KEYS
 from hive.batches import batched
 from hive.memory.deltas.delta import Delta
@@ -18,6 +17,7 @@ from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.log import Held, State
 from hive.memory.parts import is_adapter_namespace
 from hive.memory.queries.filters import RecallFilter
+from hive.node.concurrency.pacing import paced_map
 from hive.node.coordination.key_order import PAGE_COUNT
 from hive.node.coordination.requests import is_coordinated
 from hive.node.coordination.table import KeyTable, key_of

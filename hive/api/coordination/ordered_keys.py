@@ -16,13 +16,13 @@ from hive.api.calls.admission import decide
 from hive.api.calls.call import Call
 from hive.api.calls.content import checked_key
 from hive.api.calls.drafts import refused
-from hive.api.calls.pacing import paced_map
 from hive.errors import HiveError, NotPermitted, NotYetReplicated, StoreError
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import TARGET_COUNT_MAX, Content
 from hive.memory.deltas.delta import ACTION_OF, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
+from hive.node.concurrency.pacing import paced_map
 from hive.node.coordination.outcomes import removal_record
 from hive.node.coordination.requests import Ordering, is_coordinated
 from hive.node.coordination.table import KeyTable

@@ -20,7 +20,6 @@ from typing import Annotated, Any, Final, TypedDict
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durability, Timeout
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import WrittenIds
 from hive.api.calls.schema import ECHO_MAX, Range
 from hive.api.registry import find_operation
@@ -30,6 +29,7 @@ from hive.memory.deltas.authoring import Unsigned, drafts_of, recompose
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Delta, Kind, parse_delta_untrusted
 from hive.memory.reissue import cited_parents, origins_of
+from hive.node.concurrency.pacing import paced_map
 from hive.node.credentials.preparation import Preparation
 from hive.node.issuer.client import not_granted_error
 from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter

@@ -25,7 +25,6 @@ from hive.api.calls.cursors import open_cursor, seal_cursor
 from hive.api.calls.drafts import forgetting, require_forgettable
 from hive.api.calls.later_rights import can_grant, extend_agents
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
 from hive.api.cut_off.lookup import as_held, find_cut_off, is_adoptable, restorable
 from hive.api.cut_off.restoring import Restoration, restored_as, with_targets
@@ -34,6 +33,7 @@ from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.reissue import drop_target, origins_of
 from hive.memory.stored_text import TextSource, stored
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.node.presentation.views import View
 from hive.protocol.persistence.cut_off import drop_notes

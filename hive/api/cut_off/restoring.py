@@ -31,7 +31,6 @@ from functools import partial
 from typing import Final
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import UNCONFIRMED_KEYS
 from hive.api.cut_off.lookup import as_held, is_adoptable, is_found, is_visible
 from hive.api.lookup import current_in, life_of, lives_by_key
@@ -53,6 +52,7 @@ from hive.memory.reissue import (
     reissue_draft,
 )
 from hive.node import clocks
+from hive.node.concurrency.pacing import paced_map
 from hive.node.coordination.outcomes import REMOVAL_REASON
 from hive.node.coordination.requests import is_coordinated
 from hive.node.memories.admission import is_screened

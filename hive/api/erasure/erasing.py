@@ -11,7 +11,6 @@ from typing import Final
 from hive.api.calls.admission import decide, require_storable
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import forgetting, require_forgettable
-from hive.api.calls.pacing import paced_map
 from hive.api.erasure.passages import record_passages
 from hive.api.erasure.pending import as_target, require_droppable
 from hive.api.erasure.receipts import org_names
@@ -24,6 +23,7 @@ from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.forget_marks import ending
 from hive.memory.deltas.log import Held
 from hive.memory.erasure.subject_requests import reference_to
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.erased_scopes import shown_name
 from hive.policy.decisions import APPROVAL
 from hive.protocol.refusals import APPROVAL_REQUIRED

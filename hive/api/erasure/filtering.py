@@ -11,14 +11,12 @@ from typing import Final
 
 from hive.api.calls.call import Call
 from hive.api.calls.content import normalised
-from hive.api.calls.pacing import paced_map
 from hive.api.cut_off.lookup import matching_cut_off
 from hive.api.erasure.imported import imported_from
 from hive.api.erasure.pending import own_open_writes, with_drafts
 from hive.api.erasure.rights import may_forget
 from hive.api.erasure.selection import Match, stored_in
-from hive.api.lookup import current_in, life_of
-from hive.api.memories.versions import version_ids
+from hive.api.lookup import current_in, life_of, version_ids
 from hive.batches import batched
 from hive.errors import ConfigError
 from hive.memory.deltas.authoring import OnConflict
@@ -28,6 +26,7 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.parts import listed_parts
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.split_items import Item, is_part, item_of
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need

@@ -30,7 +30,6 @@ from hive.api.calls.call import Call
 from hive.api.calls.drafts import forgetting
 from hive.api.calls.filters import parse_filter
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.results import Forgotten, ForgottenMatches, Written
 from hive.api.calls.schema import Range
@@ -79,6 +78,7 @@ from hive.memory.queries.filters import RecallFilter
 from hive.memory.relocation import WITHDRAWN
 from hive.memory.scopes import id_of
 from hive.node import clocks
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.split_items import Item, item_of
 from hive.node.outbox.sender import OFFLINE_REFUSALS
 from hive.node.presentation import views

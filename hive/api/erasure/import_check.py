@@ -15,7 +15,6 @@ from typing import Annotated, Final, Literal, NamedTuple, NotRequired, TypedDict
 from hive.api.calls.arguments import Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
 from hive.api.erasure.similar import TextSearch, Version
 from hive.api.memories.import_history import readable_namespace
@@ -23,6 +22,7 @@ from hive.api.memories.import_lookups import VersionIds, parse_ids, project_coun
 from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import Content
 from hive.memory.erasure.passages import CELL, PASSAGE, RECORD, Passages, sought_by, source_name
+from hive.node.concurrency.pacing import paced_map
 from hive.node.runtime.followers.backlog import Need
 from hive.store.erased_passages import (
     ID_PREFIX_BYTES,

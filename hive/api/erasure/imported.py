@@ -18,10 +18,10 @@ from typing import NamedTuple
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.memories.import_lookups import project_counterparts
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
+from hive.node.concurrency.pacing import paced_map
 from hive.store.import_history import hash_name, hash_path, named_location
 from hive.store.import_log import EVENTS, IDS, PATH, SOURCE, ImportLog, entries_in, is_id
 from hive.wire.ids import DeltaId, RecordId

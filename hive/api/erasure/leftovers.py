@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import COPIES_LEFT, Entry, SubjectEntry
 from hive.api.erasure.filtering import stored_versions
 from hive.api.erasure.pending import own_open_writes
@@ -22,12 +21,13 @@ from hive.api.erasure.selection import (
 )
 from hive.api.erasure.similar import copies_left
 from hive.api.graph.evidence import evidence_need
-from hive.api.memories.versions import version_ids
+from hive.api.lookup import version_ids
 from hive.api.watches.entries import entry, with_link_text
 from hive.errors import ConfigError, StoreError
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.erasure.terms import Term
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.remains import versions_of
 from hive.node.outbox.sender import named_by
 from hive.wire.ids import DeltaId

@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.errors import StoreError
 from hive.memory.deltas.log import Held
 from hive.memory.erasure.passages import Passages
 from hive.memory.erasure.terms import Term
 from hive.memory.namespaces import is_namespace
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.store.erased_passages import Digests
 

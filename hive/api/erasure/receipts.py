@@ -15,7 +15,6 @@ from typing import Annotated, Final
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
 from hive.api.erasure.certificates import (
     FORMAT,
@@ -42,6 +41,7 @@ from hive.memory.life_cycle import BodyState
 from hive.memory.proofs.bundle import needed_records
 from hive.node import clocks
 from hive.node.concurrency import turns
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.former_holders import former_holder_labels, former_holder_warnings
 from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.presentation.labels import NodeLabels

@@ -12,11 +12,11 @@ from typing import Final
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.erasure.scope_gaps import Cause, Gap
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta
 from hive.memory.deltas.log import State
 from hive.memory.reissue import drop_target
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation.views import log_of
 from hive.policy.table import overlaps
 from hive.protocol.persistence.cut_off import was_dropped

@@ -18,7 +18,6 @@ from typing import Final
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import SubjectEntry
 from hive.api.cut_off.lookup import relatives_of
 from hive.api.erasure.late_entries import SearchMark, mark_search
@@ -29,7 +28,7 @@ from hive.api.erasure.reset_gaps import reset_gaps
 from hive.api.erasure.scope_gaps import Cause, Gap, scope_gaps
 from hive.api.exports import has_damage
 from hive.api.graph.arguments import scope_of
-from hive.api.memories.versions import version_ids
+from hive.api.lookup import version_ids
 from hive.api.relocated import all_copies
 from hive.errors import DAMAGED_HINT, StateError
 from hive.graph.query.entities import Entities
@@ -41,6 +40,7 @@ from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.erasure.terms import Term, text_in
 from hive.node.approvals.pending_writes import written_by
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.erased_scopes import shown_name
 from hive.node.erasure.split_items import is_part, item_of
 from hive.node.presentation import views

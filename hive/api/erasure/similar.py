@@ -20,11 +20,10 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.erasure.filtering import queued_forget_of
 from hive.api.erasure.selection import MATCH_COUNT_MAX
+from hive.api.lookup import version_ids
 from hive.api.memories.import_lookups import project_counterparts
-from hive.api.memories.versions import version_ids
 from hive.errors import StoreError
 from hive.graph.life_cycle.lives import LifeReader
 from hive.graph.life_cycle.removals import invalidated_like
@@ -34,6 +33,7 @@ from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.erasure.passages import Passages, sought_by, source_name
 from hive.node import clocks
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
 from hive.store.lmdb.row_search import entries_at

@@ -12,7 +12,6 @@ from hive.api.calls.arguments import DryRun, Id, Prefix, digits_of
 from hive.api.calls.call import Call, find_agent
 from hive.api.calls.content import bounded_text
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import SubjectEntry, Warned
 from hive.api.calls.schema import Range
 from hive.api.calls.strict_interest import notice_for
@@ -57,6 +56,7 @@ from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.erasure.terms import Term
 from hive.node.approvals.pending_writes import written_by
+from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.case_notes import CaseNotes
 from hive.node.erasure.former_holders import former_holder_warnings
 from hive.node.presentation import views

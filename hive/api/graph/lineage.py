@@ -13,7 +13,7 @@ from hive.api import exports
 from hive.api.calls.arguments import Id
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import from_base64, paced_map, to_base64
+from hive.api.calls.pacing import from_base64, to_base64
 from hive.api.calls.readable import ReadableNamespaces
 from hive.api.calls.schema import Range
 from hive.api.graph.evidence import are_private, evidence_need, stance, with_revocation
@@ -34,6 +34,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.proofs.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX
 from hive.memory.proofs.lineage import write_lineage
 from hive.memory.stored_text import TextSource, stored
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
 from hive.node.runtime.followers.graph_indexer import IN_ORDER_COUNT_MAX, need_of

@@ -12,7 +12,6 @@ import trio
 from hive.api.calls.arguments import DryRun, Id, Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Acknowledged, Written
 from hive.api.calls.schema import Range
 from hive.api.calls.times import time_of
@@ -29,6 +28,7 @@ from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import VERSION_KINDS
 from hive.node import clocks
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
 from hive.store.import_log import tagged_salt

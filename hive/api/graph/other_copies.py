@@ -8,8 +8,8 @@ from itertools import chain
 from typing import NamedTuple
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.memory.deltas.log import Held
+from hive.node.concurrency.pacing import paced_map
 from hive.node.runtime.followers.backlog import Need
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import DeltaId, RecordId

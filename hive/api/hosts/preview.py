@@ -7,12 +7,12 @@ from functools import partial
 from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.memory.credentials import credential_in
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.queries.filters import NO_FILTER
 from hive.memory.stored_text import TextSource, stored
+from hive.node.concurrency.pacing import paced_map
 from hive.node.memories.screening import NAMED_COUNT_MAX
 from hive.node.presentation import views
 from hive.node.projects.layouts import Layout

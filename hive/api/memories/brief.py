@@ -7,12 +7,12 @@ from functools import cache
 from typing import cast
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Memory
 from hive.api.graph.evidence import mark_memories
 from hive.api.memories.versions import live_memory
 from hive.memory.deltas.log import State
 from hive.memory.queries.filters import RecallFilter
+from hive.node.concurrency.pacing import paced_map
 from hive.node.coordination.requests import is_coordinated
 from hive.node.presentation.views import View
 from hive.node.runtime.followers.backlog import Need

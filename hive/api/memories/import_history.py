@@ -15,7 +15,6 @@ from hive.api.calls.arguments import VERSION_ID_COUNT_MAX, Cursor, Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.cursors import open_cursor, seal_cursor
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
 from hive.api.memories.import_lookups import VersionIds, parse_ids, project_counterparts
 from hive.errors import ConfigError, NotPermitted
@@ -24,6 +23,7 @@ from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.stored_text import TextSource, stored
+from hive.node.concurrency.pacing import paced_map
 from hive.node.memories.admission import require_rights
 from hive.node.network.start_up import START_UP_S, await_catch_up
 from hive.node.presentation.views import body_of, log_of, logs_of

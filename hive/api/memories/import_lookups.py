@@ -12,7 +12,6 @@ from hive.api.calls.arguments import SUBSTRING_COUNT_MAX, VERSION_ID_COUNT_MAX
 from hive.api.calls.call import Call
 from hive.api.calls.cursors import open_cursor, seal_cursor
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
 from hive.errors import ConfigError
 from hive.memory.deltas.bodies import SupersedeBody
@@ -20,6 +19,7 @@ from hive.memory.deltas.delta import SALT_BYTES
 from hive.memory.deltas.log import Head, Held
 from hive.memory.namespaces import is_namespace
 from hive.memory.reissue import AUTHOR_PREFIX_BYTES, origins_of
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation.views import logs_of
 from hive.node.projects.bindings import project_of
 from hive.store.lmdb.row_search import entries_at, rows_of, rows_with, without_body

@@ -14,7 +14,6 @@ from hive.api.calls.cursors import issuing_founder, open_cursor
 from hive.api.calls.drafts import question
 from hive.api.calls.filters import parse_filter
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.readable import FEW_COUNT, ReadableNamespaces
 from hive.api.calls.results import Changes, Entry, Provenance, Warned
 from hive.api.calls.schema import Range
@@ -25,6 +24,7 @@ from hive.api.watches.feed import Feed, Position
 from hive.api.watches.feed_filter import FeedFilter
 from hive.api.watches.topic import Topic
 from hive.errors import ConfigError
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.trust.capability import RECALL
 

@@ -22,7 +22,6 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.readable import ReadableNamespaces
 from hive.api.coordination.listings import confirmed_ids
 from hive.graph.life_cycle.late_versions import ChangedMemory, changed_memories
@@ -31,6 +30,7 @@ from hive.graph.storage.index import GraphIndex
 from hive.memory.life_cycle import Version, version_of
 from hive.memory.parts import is_adapter_namespace
 from hive.memory.queries.filters import UNBOUNDED, RecallFilter, Snapshot
+from hive.node.concurrency.pacing import paced_map
 from hive.node.coordination.requests import is_coordinated
 from hive.node.runtime.followers.backlog import Need
 from hive.node.storage.memory_reader import MemoryReader, Position, Window

@@ -11,11 +11,11 @@ from dataclasses import replace
 from typing import Final, cast
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Memory, ReachReport
 from hive.api.graph.evidence import add_evidence
 from hive.api.graph.recalled_links import LinkRequest
 from hive.lazy_dataclass import dataclass
+from hive.node.concurrency.pacing import paced_map
 from hive.protocol.commands import Hit, Recall, Recalled
 
 DEPTH_MAX: Final = 1_000

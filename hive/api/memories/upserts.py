@@ -22,7 +22,6 @@ from hive.api.calls.call import Call
 from hive.api.calls.content import checked_content
 from hive.api.calls.drafts import memory_draft
 from hive.api.calls.idempotency import LOOK_BACK_COUNT, Statement, short_hash, statement_of
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.coordination.one_winner import require_one_winner
@@ -46,6 +45,7 @@ from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
 from hive.memory.reissue import first_signed_ms
+from hive.node.concurrency.pacing import paced_map
 from hive.policy.decisions import ALLOW
 from hive.trust.capability import SUPERSEDE
 from hive.trust.records import chain_digest

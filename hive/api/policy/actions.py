@@ -13,7 +13,6 @@ from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import Call
 from hive.api.calls.content import bounded_text
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
 from hive.api.governance import propose, read_index
@@ -22,6 +21,7 @@ from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.stored_text import TextSource, stored
 from hive.node.approvals.pending_writes import written_by
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.node.presentation.labels import NodeLabels
 from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, approver_of

@@ -13,7 +13,6 @@ from typing import Final, TypeVar
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.coordination.listings import judge_fetched
 from hive.api.reach.gathering import Gathering
 from hive.api.reach.graph import ROUND_TIME_SHARE, STATEMENT_COUNT_MAX
@@ -23,6 +22,7 @@ from hive.graph.model import Scope
 from hive.graph.query.partial import Lookup, PartialGraph
 from hive.memory.deltas.delta import Delta
 from hive.memory.life_cycle import Life
+from hive.node.concurrency.pacing import paced_map
 from hive.node.runtime.followers.graph_indexer import delta_origin
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.kinds import LOOKUP_COUNT_MAX, GraphQuestion, pack_time

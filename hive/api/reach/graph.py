@@ -14,7 +14,6 @@ from typing import Final, TypeVar
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import ReachReport
 from hive.api.reach.gathering import Gathering
 from hive.errors import StateError
@@ -24,6 +23,7 @@ from hive.graph.query.partial import Lookup, PartialGraph
 from hive.graph.shapes import Summary
 from hive.graph.summaries.counts import as_lower_bounds
 from hive.memory.deltas.delta import Delta
+from hive.node.concurrency.pacing import paced_map
 from hive.node.runtime.followers.graph_indexer import delta_origin
 from hive.protocol.reach.kinds import LOOKUP_COUNT_MAX, GraphQuestion, pack_time
 

@@ -8,12 +8,12 @@ from dataclasses import replace
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import ReachReport
 from hive.api.reach.gathering import Gathering
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Version, keeps_text_of, version_of, without_displaced
+from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.protocol.commands import Recall, Recalled
 from hive.protocol.reach.kinds import WhereQuestion

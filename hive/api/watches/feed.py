@@ -13,7 +13,6 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.cursors import seal_cursor
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Change, Changes
 from hive.api.watches.dispatcher import Dispatcher
 from hive.api.watches.entries import change_of
@@ -26,6 +25,7 @@ from hive.batches import batched
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
+from hive.node.concurrency.pacing import paced_map
 from hive.node.storage.row_epochs import NO_EPOCH
 from hive.protocol.ports import Row
 from hive.search.embedders.errors import ModelUnavailable

@@ -20,7 +20,6 @@ from itertools import compress
 from typing import TYPE_CHECKING, Final
 
 from hive.api.calls.call import Call
-from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import ReachReport
 from hive.api.calls.watch_states import WatchState
 from hive.api.graph.arguments import scope_of
@@ -32,6 +31,7 @@ from hive.graph.evidence.reader import EvidenceReader
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
+from hive.node.concurrency.pacing import paced_map
 from hive.node.concurrency.turns import LaneKey
 from hive.protocol.reach.kinds import RecallQuestion, pack_time
 from hive.search.backend import Query

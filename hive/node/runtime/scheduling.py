@@ -19,7 +19,6 @@ from hive.wire.clock import MILLISECOND_US
 Flow: TypeAlias = tuple[bytes, bytes]
 """The sender's organisation and the origin of its frames (`hive.node.concurrency.origins`)."""
 
-_ANONYMOUS: Final[Flow] = (b"", b"")
 SHARERS_MAX: Final = 4
 """The largest factor by which competing flows lengthen a pause."""
 FRAME_US: Final = 100

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
-from hive.api.calls.pacing import encode_json, is_long, paced_map
+from hive.api.calls.pacing import encode_json, is_long
+from hive.node.concurrency.pacing import paced_map
 from hive.server.mcp.excerpts import BYTES_PER_TOKEN, NESTED_COUNT, Result, excerpt, shortened
 
 EXCERPT_NOTE: Final = "Items with is_cut are excerpts; memory_get returns the whole memory."

@@ -97,7 +97,7 @@ async def forge_copy(person, id, text):
     """Writes another text that claims to be a copy of a memory."""
     node = person.world.node(person.node)
     original = node.store.delta(bytes.fromhex(id)).delta
-    draft = relocation_draft(original, bytes(32), None, lambda id: id)
+    draft = relocation_draft(original, bytes(32), None, lambda id: id, first=b"", keeps_text=False)
     forged = replace(draft, body=body_for(replace(content_of(draft.body), text=text), bytes(32)))
     agent = node.agents.find(node.settings.agent)
     await node.driver.ask(Author(agent, await person.namespace(), (forged,)))

@@ -10,7 +10,6 @@ import trio.testing
 from hive.errors import HiveError
 from hive.node import clocks
 from hive.node.runtime.scheduling import (
-    _ANONYMOUS,
     BETWEEN_US,
     BETWEEN_US_MAX,
     PAUSE_US_MAX,
@@ -73,7 +72,7 @@ def test_a_slower_request_keeps_frames_paused_longer_after_its_reply(
 ) -> None:
     precedence = Scheduler()
     precedence.begin()
-    precedence.took_frame(2**20, took_us, flow=_ANONYMOUS, is_behind=False)
+    precedence.took_frame(2**20, took_us, flow=(b"", b""), is_behind=False)
     precedence.end(0, took_us)
     assert frames_at_us(precedence) == took_us + kept_us
 
@@ -82,7 +81,7 @@ def test_a_lagging_index_lengthens_the_pause_after_bulk_frames_only() -> None:
     def pause_us(size: int, is_behind: bool) -> int:
         precedence = Scheduler()
         precedence.begin()
-        precedence.took_frame(size, 0, is_behind=is_behind, flow=_ANONYMOUS)
+        precedence.took_frame(size, 0, is_behind=is_behind, flow=(b"", b""))
         return frames_at_us(precedence)
 
     assert pause_us(10_000, is_behind=True) == 4 * pause_us(10_000, is_behind=False)
