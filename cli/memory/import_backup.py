@@ -26,6 +26,14 @@ from ..common.progress import bar
 from ..common.session import STORE_WAIT_S, Session
 
 _FLAGS_FOR_FILES = ("--again", "--encoding", "--keep-old", "--key", "--source", "--sync", "--url")
+_FLAGS_FOR_TABLES = (
+    "--columns",
+    "--date-order",
+    "--delimiter",
+    "--quotes",
+    "--skip-invalid",
+    "--text",
+)
 
 
 def import_backup(
@@ -36,7 +44,7 @@ def import_backup(
     descriptor: int | None,
     is_dry_run: bool,
 ) -> None:
-    refuse_flags("with a backup", *_FLAGS_FOR_FILES)
+    refuse_flags("with a backup", *_FLAGS_FOR_FILES, *_FLAGS_FOR_TABLES)
     home = Home(session.home)
     settings = home.settings()
     require_owner(home.path)

@@ -9,6 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, fields
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -29,12 +30,13 @@ from ..common.session import Session
 if TYPE_CHECKING:
     from hive.client.client import Client
     from hive.importers.earlier import Marks
-    from hive.importers.model import Document, Report
+    from hive.importers.model import Document, Header, Reading, Report
     from hive.importers.writing import Importer
 
 SOURCE_LENGTH_MAX: Final = 200
 NAMED_COUNT_MAX: Final = 20
 MISSING_COUNT_MAX: Final = 5
+HEADER_COUNT_MAX: Final = 5
 _MISSING_NAME: Final = re.compile("missing:[0-9a-f]{12}")
 """See `hive.importers.rows.missing`."""
 _OPTIONS: Final = (
@@ -48,6 +50,28 @@ _OPTIONS: Final = (
     click.option("-y", "--yes", is_flag=True, help="Sync an empty source, or end most of one."),
     click.option("--again", is_flag=True, help="Also import entries that have erased text."),
     click.option("--gitignore", is_flag=True, help="Leave out the files that git ignores."),
+    click.option(
+        "--skip-invalid/--all-or-nothing",
+        help="Leave out invalid rows, or write nothing if there is one.  [default: all-or-nothing]",
+    ),
+    click.option(
+        "--delimiter",
+        metavar="CHARACTER",
+        help="What separates a table's cells, such as ';' or tab.  [default: what fits the header]",
+    ),
+    click.option(
+        "--quotes/--no-quotes",
+        default=None,
+        help="Whether double quotes enclose cells.  [default: yes, unless a TSV shows otherwise]",
+    ),
+    click.option(
+        "--columns", metavar="NAME,...", help="The column names of a table that has no header."
+    ),
+    click.option(
+        "--date-order",
+        type=click.Choice(["dmy", "mdy", "ymd"]),
+        help="How to read a date such as 01/02/2026.  [default: as the file's other dates]",
+    ),
     click.option(
         "--url",
         metavar="URL",
@@ -119,6 +143,12 @@ class Job:
     yes: bool = False
     url: str | None = None
     gitignore: bool = False
+    skip_invalid: bool = False
+    delimiter: str | None = None
+    quotes: bool | None = None
+    columns: str | None = None
+    text: str | None = None
+    date_order: str | None = None
     places: Sequence[str] = ()
     """They limit `again` to the rows at these lines."""
     _excluded: Sequence[Path] = ()
@@ -144,6 +174,37 @@ class Job:
             self.url = os.environ.get("HIVE_URL") or None
         if self.url is not None and not self.url.startswith(("http://", "https://")):
             raise click.UsageError("the URL must start with http:// or https://")
+
+    @cached_property
+    def reading(self) -> Reading:
+        from hive.importers.model import Reading, is_delimiter
+
+        delimiter = "\t" if self.delimiter in ("tab", "\\t") else self.delimiter
+        if delimiter is not None and not is_delimiter(delimiter):
+            message = "give `tab`, or one character that is no quote or line break"
+            raise click.BadParameter(message, param_hint="'--delimiter'")
+        columns = None if self.columns is None else tuple(map(str.strip, self.columns.split(",")))
+        if columns and not all(name and name.isprintable() for name in columns):
+            raise click.BadParameter("give each column a name", param_hint="'--columns'")
+        return Reading(
+            delimiter=delimiter,
+            quotes=self.quotes,
+            columns=columns,
+            text=self.text,
+            date_order=self.date_order,
+            skips_invalid=self.skip_invalid,
+        )
+
+    def say_headers(self, documents: Iterable[Document]) -> list[dict[str, Any]]:
+        """Names what was taken as each table's header, and returns the same for `--json`."""
+        headers = [document.header for document in documents if document.header]
+        found = [header for header in headers if header.line]
+        if not self.session.is_json:
+            for header in found[:HEADER_COUNT_MAX]:
+                self.session.say(_header_text(header))
+            if (surplus := len(found) - HEADER_COUNT_MAX) > 0:
+                self.session.say(f"`--json` lists the headers of {counted(surplus, 'more table')}.")
+        return [header._asdict() for header in headers]
 
     @property
     def has_node(self) -> bool:
@@ -334,6 +395,12 @@ class Job:
 def with_updates(what: str, count: int) -> str:
     """Adds how many of the imported entries are new versions of earlier ones."""
     return f"{what} ({count:,} updated)" if count else what
+
+
+def _header_text(header: Header) -> str:
+    names = _listed([" ".join(name.split())[:40] for name in header.columns])
+    text = f" The column `{header.text_column}` is the text." if header.text_column else ""
+    return f"Took {header.file}:{header.line} as the header: {names}.{text}"
 
 
 def _renamed(place: str, old: str, new: str) -> str:

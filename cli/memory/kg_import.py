@@ -32,7 +32,6 @@ _SUFFIXES = (".csv", ".tsv", ".graphml", *_JSON)
 @click.argument("file", type=click.Path(path_type=Path, allow_dash=True))
 @click.argument("places", nargs=-1, metavar="[FILE:LINE]...")
 @click.option("--encoding", help="For a file without a byte order mark.  [default: UTF-8]")
-@click.option("--all-or-nothing", is_flag=True, help="Write nothing if any link is invalid.")
 @click.option(
     "--inclusive-end",
     is_flag=True,
@@ -51,7 +50,6 @@ def import_(
     file: Path,
     encoding: str | None,
     dry_run: bool,
-    all_or_nothing: bool = False,
     inclusive_end: bool = False,
     **flags: Any,
 ) -> None:
@@ -59,7 +57,8 @@ def import_(
 
     The fields are subject, relation and object, and optionally valid_from, valid_until and
     observed_by. The files of Neo4j, Gephi and networkx work too, as do triples without a header.
-    The whole file is checked first; invalid links are reported and the rest are imported. Links
+    The whole file is checked first; an invalid link fails it, unless you pass `--skip-invalid`.
+    Links
     that the agent already wrote in the namespace are skipped, so an import can be repeated.
     Erased links stay out; `--again FILE:LINE` at the end admits one.
     With `--sync`, links that the file no longer has end.
@@ -82,7 +81,7 @@ def import_(
             str(path),
             content,
             encoding,
-            counts_faults=not all_or_nothing,
+            reading=job.reading,
             inclusive_end=inclusive_end,
         )
         try:
@@ -94,11 +93,17 @@ def import_(
             return
         readers.append(reader)
         _say_findings(session, reader)
+    headers = job.say_headers(documents)
     outcome = _run(job, documents, present, readers)
     ignored = sorted({field for reader in readers for field in reader.ignored_fields})
     count = sum(len(document.links) for document in documents)
     _report(
-        session, outcome, count, ignored, [fault for reader in readers for fault in reader.left_out]
+        session,
+        outcome,
+        count,
+        ignored,
+        [fault for reader in readers for fault in reader.left_out],
+        headers,
     )
 
 
@@ -161,7 +166,7 @@ def _restore(
 def _import_export(session: Session, job: Job, encoding: str | None) -> None:
     from hive.importers.files import read
 
-    document = read(job.path, job.name_of(job.path), encoding)
+    document = read(job.path, job.name_of(job.path), encoding, job.reading)
     outcome = _run(job, [document], [job.path], None)
     _report(session, outcome, len(document.links) + len(document.memory_links))
     report = outcome.report
@@ -177,6 +182,7 @@ def _report(
     count: int,
     ignored: Sequence[str] = (),
     faults: Sequence[str] = (),
+    headers: Sequence[Mapping[str, Any]] = (),
 ) -> None:
     report = outcome.report
     is_dry_run = outcome.examples is not None
@@ -187,6 +193,7 @@ def _report(
         "invalid": len(faults),
         "faults": faults,
         "ignored_fields": ignored,
+        "headers": headers,
         "added": max(0, report.links - report.links_updated),
         "updated": report.links_updated,
         "ended": report.links_ended,

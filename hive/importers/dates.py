@@ -1,11 +1,15 @@
-"""The date reader of every importer: ISO 8601, Unix times, and what spreadsheets write."""
+"""The date reader of every importer: ISO 8601, Unix times, and what spreadsheets write.
+
+A value is read only if all of it has a known form. Lenient parsers find a date in nearly any text:
+dateutil reads `15-17 Jan 2026` as 20:26 on 17 January 2015.
+"""
 
 from __future__ import annotations
 
 import re
-from contextlib import suppress
-from datetime import datetime
-from functools import cached_property
+import unicodedata
+from collections import defaultdict
+from functools import cached_property, lru_cache
 from typing import Final, NamedTuple
 
 from hive.errors import ConfigError
@@ -15,15 +19,58 @@ MISSING: Final = ("", "-", "null", "none", "n/a", "na", "nan", "nat", "\\n")
 """How databases and spreadsheets write an absent date or number."""
 SECONDS_MAX: Final = 10**11
 """A larger timestamp is in milliseconds."""
+ORDERS: Final = ("dmy", "mdy", "ymd")
+LENGTH_MAX: Final = 100
+CENTURY_PIVOT: Final = 69
+"""As in POSIX, the years 69 to 99 are in the twentieth century."""
 
 _DAY_MS: Final = 86_400_000
-_DATE_FORMATS: Final = ("%Y/%m/%d", "%d.%m.%Y", "%d %b %Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y")
-_TIME_FORMATS: Final = ("", " %H:%M", " %H:%M:%S", " %I:%M %p", " %I:%M:%S %p")
-_SLASH_DATE: Final = re.compile(r"\b(\d\d?)\\?/(\d\d?)\\?/(\d{4})\b")  # JSON may escape a slash
+_MONTHS: Final = (
+    "january januar jänner janvier enero gennaio janeiro januari",
+    "february februar février febrero febbraio fevereiro februari",
+    "march märz mrz mars marzo março maart mrt",
+    "april avril abril aprile",
+    "may mai mayo maggio maio mei",
+    "june juni juin junio giugno junho",
+    "july juli juillet julio luglio julho",
+    "august août agosto augustus",
+    "september septembre septiembre settembre setembro",
+    "october oktober octobre octubre ottobre outubro",
+    "november novembre noviembre novembro",
+    "december dezember décembre diciembre dicembre dezembro",
+)
+_ZONES: Final = {"z": 0, "utc": 0, "gmt": 0, "cet": 1, "cest": 2, "est": -5, "edt": -4}
+_ZONES.update({"cdt": -5, "mst": -7, "mdt": -6, "pst": -8, "pdt": -7})
+"""Hours from UTC. Others, such as CST and IST, have several meanings."""
+_PREFIX: Final = r"@?(?:[^\W\d]{2,10}\.?,? )??"
+"""Notion's sign, and a weekday."""
+_TIME: Final = (
+    r"(?:(?:t|,? (?:at )?)(?P<hour>\d\d?)"
+    r"(?::(?P<minute>\d\d)(?P<second>:\d\d(?:\.\d+)?)?|(?= ?[ap]))"
+    r"(?: ?(?P<half>[ap])\.?m\.?)? ?\(?(?P<zone>[a-z]{1,4})?"
+    r"(?:(?P<offset>[+-]\d\d??):?(?P<offset_minute>\d\d)?)?\)?(?: \([a-z ]+\))?)?"
+)
+_DAY: Final = r"(?P<day>\d\d?)(?:st|nd|rd|th|er)?"
+_NAME: Final = r"(?P<name>[^\W\d]{3,10})\.?"
+_YEAR: Final = r"(?P<year>\d{4}|\d\d)"
+_FORMS: Final = (
+    r"(?P<year>\d{4}) ?[-/.年년] ?(?P<month>\d\d?) ?[-/.月월] ?(?P<day>\d\d?)[.日일]?",
+    rf"(?P<first>\d\d?)(?P<separator>[-/.]) ?(?P<next>\d\d?)(?P=separator) ?{_YEAR}",
+    rf"{_DAY}\.?[-/ ]?(?:of |de )?{_NAME},?[-/ ]?(?:de )?{_YEAR}",
+    rf"{_NAME}[-/ ]{_DAY}(?:, ?|[-/ ]){_YEAR}",
+    rf"(?P<year>\d{{4}})[-/ ]{_NAME}[-/ ]{_DAY}",
+)
+_NUMERIC_DATE: Final = re.compile(
+    r"(?<![\w/.-])(\d\d?)(\\?/|-)(\d\d?)\2(\d{4}|\d\d)(?![\d/-])"  # JSON may escape a slash
+)
 _YEAR_OR_MONTH: Final = re.compile(
     r"(\d{1,4}|\d{3}#|\d\d##)(?:\.0|-(\d\d|##)(?:-(?:00|##)(?:T00:00:00Z)?)?)?", re.ASCII
 )
 """Also `1998-##-##` (YAGO), `1998-00-00T00:00:00Z` (Wikidata) and `1998.0` (pandas)."""
+
+
+class AmbiguousDate(ConfigError):
+    """A date can mean several days."""
 
 
 class Period(NamedTuple):
@@ -34,10 +81,14 @@ class Period(NamedTuple):
 
 
 class DateReader:
-    """Reads the dates of one file, whose text decides whether `01/02/2026` is day first."""
+    """Reads the dates of one file, whose text decides whether `01/02/2026` is day first.
 
-    def __init__(self, text: str = "") -> None:
+    The user's `order`, one of `ORDERS`, comes before the text.
+    """
+
+    def __init__(self, text: str = "", order: str | None = None) -> None:
         self._text = text
+        self._order = order
 
     def period(self, value: object, name: str) -> Period | None:
         """None for an absent date; raises `ConfigError` for one that is invalid or ambiguous."""
@@ -51,34 +102,88 @@ class DateReader:
         text = re.sub(r"^\+0*(?=\d{4}-)", "", text)
         if found := _YEAR_OR_MONTH.fullmatch(text):
             return _year_or_month(found[1], found[2], name)
-        if _SLASH_DATE.match(text):
-            text = _SLASH_DATE.sub(self._year_first(text, name), text)
-        at_ms = parse_time(iso_date(text), name)
+        try:
+            at_ms = parse_time(text, name)
+        except ConfigError:
+            at_ms = parse_time(self.as_iso(text, name), name)
         is_day = at_ms % _DAY_MS == 0 and (":" not in text or text.endswith("T00:00:00Z"))
         return Period(at_ms, at_ms + (_DAY_MS if is_day else 1))
 
-    def _year_first(self, text: str, name: str) -> str:
-        """The replacement that reorders a slashed date."""
-        first, second = map(int, re.findall(r"\d+", text)[:2])
-        if first > 12 or first == second:
-            return r"\3/\2/\1"
-        if second > 12:
-            return r"\3/\1/\2"
-        if self._is_day_first is None:
-            raise ConfigError(
-                f"{name} {text[:60]!r} is ambiguous: the file does not show if the day is first",
-                hint="use ISO 8601, such as 2026-05-17",
-            )
-        return r"\3/\2/\1" if self._is_day_first else r"\3/\1/\2"
+    def as_iso(self, text: str, name: str) -> str:
+        """The date in ISO 8601, or the same text if it has no known form."""
+        if len(text) > LENGTH_MAX:
+            return text
+        plain = " ".join(unicodedata.normalize("NFKC", text).lower().split())
+        for form in _FORMS:
+            if not (found := re.fullmatch(_PREFIX + form + _TIME, plain)):
+                continue
+            parts = found.groupdict()
+            if parts.get("separator"):
+                parts |= self._ordered(parts, f"{name} {text!r}")
+            month = _month_of(parts["name"]) if "name" in parts else int(parts["month"])
+            year = int(parts["year"])
+            if len(parts["year"]) <= 2:
+                year += 1_900 if year >= CENTURY_PIVOT else 2_000
+            if month and (time := _iso_time(parts)) is not None:
+                return f"{year:04}-{month:02}-{int(parts['day']):02}{time}"
+        return text
+
+    def _ordered(self, parts: dict[str, str], described: str) -> dict[str, str]:
+        """The year, month and day among three numbers."""
+        numbers = parts["first"], parts["next"], parts["year"]
+        first, second = int(parts["first"]), int(parts["next"])
+        is_short = len(parts["year"]) == 2
+        if self._order and (is_short or self._order != "ymd"):
+            order = self._order
+        elif first > 31:
+            order = "ymd"
+        elif second > 12:
+            order = "mdy"
+        elif first > 12 or first == second or parts["separator"] == ".":
+            order = "dmy"
+        else:
+            same_form = self._orders.get((parts["separator"], is_short))
+            orders = same_form or set().union(*self._orders.values())
+            if len(orders) != 1:
+                raise AmbiguousDate(
+                    f"{described} is ambiguous: the file does not show if the day is first",
+                    hint="pass `--date-order dmy` if it is, or else `--date-order mdy`",
+                )
+            (order,) = orders
+        fields = {"d": "day", "m": "month", "y": "year"}
+        return {fields[letter]: number for letter, number in zip(order, numbers, strict=True)}
 
     @cached_property
-    def _is_day_first(self) -> bool | None:
-        orders = {
-            int(date[1]) > 12
-            for date in _SLASH_DATE.finditer(self._text)
-            if (int(date[1]) > 12) != (int(date[2]) > 12)
-        }
-        return orders.pop() if len(orders) == 1 else None
+    def _orders(self) -> dict[tuple[str, bool], set[str]]:
+        """What the file's clear dates show, by their separator and whether the year is short."""
+        orders = defaultdict(set)
+        for date in _NUMERIC_DATE.finditer(self._text):
+            low, high = sorted((int(date[1]), int(date[3])))
+            if 1 <= low <= 12 < high <= 31:
+                orders[date[2][-1], len(date[4]) == 2].add("dmy" if int(date[1]) > 12 else "mdy")
+        return dict(orders)
+
+
+@lru_cache(maxsize=256)
+def _month_of(name: str) -> int:
+    """Its number; 0 unless the name, or this start of it, belongs to exactly one month."""
+    numbers = [at for at, names in enumerate(_MONTHS, 1) if f" {name}" in f" {names}"]
+    return numbers[0] if len(numbers) == 1 else 0
+
+
+def _iso_time(parts: dict[str, str]) -> str | None:
+    """Empty without a time. None if it is invalid, or its zone is unknown."""
+    if not parts["hour"]:
+        return ""
+    hour = int(parts["hour"])
+    zone = _ZONES.get(parts["zone"] or "z")
+    if zone is None or (hour > 12 if parts["half"] else not parts["minute"]):
+        return None
+    if parts["half"]:
+        hour = hour % 12 + 12 * (parts["half"] == "p")
+    offset = parts["offset"] or f"{zone:+}"
+    time = f"T{hour:02}:{parts['minute'] or '00'}{parts['second'] or ''}"
+    return f"{time}{offset[0]}{offset[1:]:0>2}:{parts['offset_minute'] or '00'}"
 
 
 def _year_or_month(year: str, month: str | None, name: str) -> Period:
@@ -91,12 +196,3 @@ def _year_or_month(year: str, month: str | None, name: str) -> Period:
     start_ms = parse_time("{:04}-{:02}".format(*start), name)
     end_ms = OPEN_END if end[0] > 9_999 else parse_time("{:04}-{:02}".format(*end), name)
     return Period(start_ms, end_ms)
-
-
-def iso_date(text: str) -> str:
-    """Converts the unambiguous date formats of spreadsheets, and leaves any other text as it is."""
-    for date in () if text.isdigit() or text[4:5] == "-" else _DATE_FORMATS:
-        for time in _TIME_FORMATS:
-            with suppress(ValueError):
-                return datetime.strptime(text, date + time).isoformat()
-    return text

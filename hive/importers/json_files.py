@@ -29,6 +29,7 @@ _READERS: Final = (mem0, records, letta, chatgpt, claude, claude_projects, ai_me
 _REWRITTEN: Final = (mcp_memory, claude_projects)
 """Each export of these formats is complete, so what it lacks was edited or deleted."""
 _WRAPPERS: Final = ("memories", "items", "messages", "conversations", "results", "data", "hits")
+_UNKNOWN: Final = "has no `text` and is not a known export"
 _HINT: Final = (
     'use objects such as {"text": "…", "source": "…", "tags": ["…"]}, or an export of ai-memory, '
     "ChatGPT, Claude, Claude Code, Codex, Gemini CLI, Letta, mem0 or the MCP memory server; "
@@ -45,6 +46,7 @@ def read(document: Document, text: str) -> None:
     if host := transcripts.reader_of(value for _, value in first):
         host.read_all(document, transcripts.objects_of(document, chain(first, found)))
         return
+    is_known = any(isinstance(value, str) or _reader_of(value) for _, value in first)
     for place, value in chain(first, found):
         record = {"text": value} if isinstance(value, str) else value
         reader = _reader_of(record)
@@ -56,11 +58,14 @@ def read(document: Document, text: str) -> None:
                 f"{document.name} is a graph file, which `hive kg import` reads",
                 hint="pass it to `hive kg import`",
             )
-        if reader is None:
-            raise _error(document, f"{place} has no `text` and is not a known export")
+        if reader is None and not (document.items or is_known):
+            raise UnknownFormat(f"{place} {_UNKNOWN}", hint=_HINT)
         if reader in _REWRITTEN:
             document.edits = Edits.DOCUMENT
-        with located(place):
+        cells = record if isinstance(record, dict) and reader in (records, None) else None
+        with located(place), document.validating(place, cells):
+            if reader is None:
+                raise ConfigError(f"the record {_UNKNOWN}", hint=_HINT)
             reader.read(document, record, place)
 
 
@@ -108,7 +113,3 @@ def _wrapped(document: Document, value: object) -> list[object] | None:
     keys = [key, "relations"] if is_graph else [key]
     document.left_out.update(f"field `{each}`" for each in value if each not in keys)
     return [record for each in keys for record in value[each]]
-
-
-def _error(document: Document, message: str) -> ConfigError:
-    return (ConfigError if document.items else UnknownFormat)(message, hint=_HINT)

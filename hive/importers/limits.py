@@ -1,10 +1,4 @@
-"""Shortens the fields of another product's record until they fit a memory.
-
-A file is at most 256 MiB and 2,000,000 memories, which may hold 64 MiB plus 16 times the file's
-size. Only the first 300 characters of a heading are repeated; the whole heading is a memory of its
-own. Front matter that aliases expand beyond 32 KiB is imported as text. In a JSON file of tens of
-millions of values, one record is at most 16 MiB.
-"""
+"""Shortens the fields of a record until they fit a memory."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
 """Reads links from tables, JSON and GraphML. The content decides the format, not the file name.
 
-In `hive kg import`, invalid links are counted in `invalid`, the first 20 are named by line, and the
-rest are imported; with `--all-or-nothing` nothing is written. Broken syntax, a file
-without a valid link and 100,000 invalid links in a row are errors.
+Even if the user skips invalid links, these are errors: broken syntax that hides where the next link
+starts, a file without a valid link, and 100,000 invalid links in a row.
 """
 
 from __future__ import annotations
@@ -19,9 +18,9 @@ from hive.importers.dates import DateReader, Period
 from hive.importers.edges import graphml, json_graphs, sniffing, tables
 from hive.importers.edges.columns import REQUIRED, Findings, Pairs, Row, fields_of
 from hive.importers.edges.exports import ExportedState
-from hive.importers.model import PLACEMENT_FIELDS, Document, Item, Origin
+from hive.importers.model import PLACEMENT_FIELDS, Document, Item, Origin, Reading, with_skip_hint
 from hive.importers.passages import canonical
-from hive.importers.text import decode, unfenced
+from hive.importers.text import decode, require_ordered_marks, unfenced
 
 FILE_BYTES_MAX: Final = 512 * 1_024 * 1_024
 BATCH_COUNT: Final = 4_096
@@ -39,7 +38,7 @@ _XML_ENCODING: Final = re.compile(rb"""<\?xml[^>]*encoding=["']([\w-]+)""")
 class LinkFile:
     """The links in a file. Iterating raises `ConfigError`, naming the line, at the first fault.
 
-    With `counts_faults` an invalid link is only counted, unless the file has no valid one. With
+    If `reading` skips them, invalid links are only counted, unless the file has no valid one. With
     `inclusive_end` a link lasts through the year, month or day that its end names.
     """
 
@@ -49,7 +48,7 @@ class LinkFile:
         content: bytes,
         encoding: str | None = None,
         *,
-        counts_faults: bool = False,
+        reading: Reading | None = None,
         inclusive_end: bool = False,
     ) -> None:
         self._name = name
@@ -57,8 +56,8 @@ class LinkFile:
         if not encoding and (declared := _XML_ENCODING.match(content)):
             encoding = declared[1].decode()
         self._text = unfenced(decode(name, content, encoding))
-        self._dates = DateReader(self._text)
-        self._counts_faults = counts_faults
+        self._reading = reading or Reading()
+        self._dates = DateReader(self._text, self._reading.date_order)
         self._inclusive_end = inclusive_end
         self._findings = Findings()
         self.exported = ExportedState()
@@ -90,7 +89,9 @@ class LinkFile:
             except LocalError as error:
                 fault = ConfigError(f"{self._name}, {place}: {error}", hint=error.hint)
                 run += 1
-                if not self._counts_faults or run > FAULT_RUN_MAX:
+                if not self._reading.skips_invalid:
+                    raise ConfigError(str(fault), hint=with_skip_hint(fault.hint)) from None
+                if run > FAULT_RUN_MAX:
                     raise (fault if count or not self.faults else self.faults[0]) from None
                 self.faults += [fault][: FAULTS_NAMED_MAX - len(self.faults)]
                 self.fault_count += 1
@@ -116,6 +117,7 @@ class LinkFile:
             named = "; ".join(conflicts[:FAULTS_NAMED_MAX])
             self.notes.add(f"These state one link with different ends, and both are kept: {named}")
         document.note_last_row(self._findings.last_row)
+        document.header = self._findings.header
         document.origins = self._origins
         document.invalid_triples = self._invalid_triples
         return document
@@ -142,14 +144,16 @@ class LinkFile:
             return json_graphs.rows(self._name, self._text, self._findings)
         if sniffing.is_graphml(self._text):
             return graphml.rows(self._name, self._text, self._findings)
-        if not tables.find_header(self._text):
-            sniffing.refuse_text_formats(self._name, self._text)
-        return tables.rows(self._name, self._text, self._findings)
+        if table := tables.find_table(self._name, self._text, self._reading):
+            return tables.table_rows(table, self._findings)
+        sniffing.refuse_text_formats(self._name, self._text)
+        return tables.list_rows(self._name, self._text, self._reading, self._findings)
 
     def _fact(self, pairs: Pairs | ConfigError) -> Fact:
         if isinstance(pairs, ConfigError):
             raise pairs
         fields = fields_of(pairs, self._findings)
+        require_ordered_marks(" ".join(fields.values()))
         try:
             fact = self._checked(fields)
         except LocalError:

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from itertools import groupby
 from typing import Final
 
+from hive.api.calls.bounds import MARK_RUN_MAX, has_unordered_marks
 from hive.decoding import decode_text, line_of
 from hive.errors import ConfigError
 from hive.memory.deltas.bodies import TEXT_BYTES_MAX
@@ -73,8 +74,18 @@ def paragraphs(text: str) -> Iterator[tuple[int, str]]:
         number += len(lines)
 
 
+def require_ordered_marks(text: str) -> None:
+    """Call it before normalising a text, which would take quadratic time."""
+    if has_unordered_marks(text):
+        raise ConfigError(
+            f"a text has more than {MARK_RUN_MAX} unordered combining marks in a row",
+            hint="remove them, or normalise the file to NFKC first",
+        )
+
+
 def pieces(text: str, heading: str = "") -> Iterator[tuple[int, str]]:
     """The text under its heading, split at line ends or spaces if too long; with line offsets."""
+    require_ordered_marks(heading + text)
     whole = unicodedata.normalize("NFC", heading + text)
     if len(whole.encode("utf-8", "replace")) <= TEXT_BYTES_MAX:
         yield 0, whole

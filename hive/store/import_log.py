@@ -47,6 +47,8 @@ HOME_AGENT: Final = "home"
 LINE_BREAK: Final = "line-break"
 MACHINE: Final = "machine"
 PATH: Final = "path"
+READING: Final = "reading"
+KEEP_OLD: Final = "keep-old"
 
 _ID: Final = re.compile("[0-9a-f]{64}")
 

@@ -16,7 +16,13 @@ from tests.architecture.ingress_scan import (
 from tests.support.architecture.source_tree import PRODUCT, Source, sources
 
 PAGE = "the offset of the next page of a DHT lookup"
+ROWS = "an import leaves out a file's invalid rows; nothing unchecked is stored"
 HARMLESS: dict[str, str] = {
+    "cli/memory/import_backup.py:--skip-invalid": ROWS,
+    "cli/memory/import_job.py:--skip-invalid/--all-or-nothing": ROWS,
+    "cli/memory/import_job.py:skip_invalid": ROWS,
+    "hive/importers/model.py:skips_invalid": ROWS,
+    "hive/importers/rows/renames.py:skips_dates": ROWS,
     "cli/common/guesses.py:--skip": "not an option: it gets the hint `--offset`",
     "hive/api/graph/links.py:skipped": "part of a result, not a setting",
     "hive/api/calls/results.py:skipped": "part of a result, not a setting",

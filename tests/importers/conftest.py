@@ -6,15 +6,16 @@ import pytest
 from cli.common.session import Session
 from hive import connect
 from hive.importers.files import read
+from hive.importers.model import Reading
 from tests.support.importers.spaces import Space, run
 
 
 @pytest.fixture
 def parsed(tmp_path):
-    def parsed(name, content, encoding="utf-8"):
+    def parsed(name, content, encoding="utf-8", **options):
         text = content if isinstance(content, str) else json.dumps(content, indent=1)
         (tmp_path / name).write_bytes(text.encode(encoding))
-        return read(tmp_path / name, name)
+        return read(tmp_path / name, name, reading=Reading(**options))
 
     return parsed
 

@@ -35,6 +35,9 @@ def test_a_cut_table_ends_no_rows_without_yes(space, kind, lost_count):
     space.said(*command)
     before = space.texts(), space.objects()
     write("parts.csv", "\r\n".join(lines[:15])[:-lost_count])
+    if kind == "links" and lost_count == 7:  # it has lost its object
+        assert "parts.csv, line 15: object is missing" in space.fail(*command)
+        command.append("--skip-invalid")
     assert "parts.csv:15 ends in the middle of a row" in space.fail(*command)
     assert (space.texts(), space.objects()) == before
     space.said(*command, "--yes")

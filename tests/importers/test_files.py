@@ -26,7 +26,12 @@ def test_null_fields_are_treated_as_absent(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("name", "content", "error", "says"),
     [
-        ("a.jsonl", b'{"text": "x"}\n{"text": 5}\n', ConfigError, "a.jsonl:2 has no `text`"),
+        (
+            "a.jsonl",
+            b'{"text": "x"}\n{"text": 5}\n',
+            ConfigError,
+            "a.jsonl:2: the record has no `text`",
+        ),
         ("a.jsonl", b"{\n", ConfigError, "a.jsonl:1 is not JSON"),
         ("a.jsonl", b'{"text": "x", "n": %s}' % (b"1" * 5_000), ConfigError, "a.jsonl:1"),
         ("a.jsonl", b'{"text": "x", "tags": 5}', ConfigError, "a.jsonl:1"),

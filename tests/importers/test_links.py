@@ -4,7 +4,9 @@ from hive.errors import ConfigError
 from hive.graph.model import Fact, checked_fact, format_time
 from hive.importers import links
 from hive.importers.links import LinkFile
+from hive.importers.model import Reading
 
+SKIPPING = Reading(skips_invalid=True)
 HEADER = "subject,relation,object,valid_from,valid_until\n"
 OBJECT = '{"subject": "Zoë", "relation": "runs", "object": 1.10, "valid_from": 2020}'
 
@@ -50,7 +52,7 @@ def test_a_quote_in_tsv_is_text_and_unknown_columns_are_reported():
         (HEADER + "a,r,b,45000", "line 2: valid_from"),
         (HEADER + "a,r,b,,,c", "line 2: more than 5"),
         (HEADER + "a,,b", "line 2: relation"),
-        (HEADER + 'a,r,"b\nc,r,d', "line 2: invalid CSV"),
+        (HEADER + 'a,r,"b\nc,r,d', "links:2: invalid CSV"),
         (HEADER + "\xe9,r,b", ":2 is not UTF-8"),
         ('\n{"subject": "a", "relation": "r"}', "line 2: object"),
         ('{"subject": "\\ud800", "relation": "r", "object": "b"}', "line 1: subject"),
@@ -88,11 +90,11 @@ def test_an_inclusive_end_covers_the_period_that_it_names(date, start, end):
 
 def test_invalid_links_are_counted_and_the_rest_are_read(monkeypatch):
     rows = "a,r,b,soon\nc,r,d,01/02/2024\ne,r,f,,,x\ng,r,h,13/02/2024\n"
-    file = LinkFile("f", (HEADER + rows).encode(), counts_faults=True)
+    file = LinkFile("f", (HEADER + rows).encode(), reading=SKIPPING)
     assert [format_time(fact.valid_from_ms)[:10] for fact in file] == ["2024-02-01", "2024-02-13"]
     assert [str(fault)[:9] for fault in file.faults] == ["f, line 2", "f, line 4"]
     with pytest.raises(ConfigError, match="line 2"):
-        LinkFile("f", (HEADER + "a,r,b,soon").encode(), counts_faults=True).check()
+        LinkFile("f", (HEADER + "a,r,b,soon").encode(), reading=SKIPPING).check()
     monkeypatch.setattr(links, "FAULT_RUN_MAX", 2)
     with pytest.raises(ConfigError, match="link 4"):
-        LinkFile("f", f"[{OBJECT},[],[],[],{OBJECT}]".encode(), counts_faults=True).check()
+        LinkFile("f", f"[{OBJECT},[],[],[],{OBJECT}]".encode(), reading=SKIPPING).check()

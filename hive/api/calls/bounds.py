@@ -99,11 +99,17 @@ def _require_bounded_text(text: str, schema: Schema) -> None:
             "shorten it, or split a long text with `hive import`",
         )
     # Free-form JSON has no schema, and is not normalised.
-    if schema and not text.isascii() and any(map(_is_mark, text[::MARK_RUN_MAX])):
-        for run in _long_mark_runs().finditer(text):
-            if not unicodedata.is_normalized("NFKD", run[0]):
-                problem = f"has more than {MARK_RUN_MAX} unordered combining marks in a row"
-                raise Invalid(problem, "remove them, or normalise the text to NFKC first")
+    if schema and has_unordered_marks(text):
+        problem = f"has more than {MARK_RUN_MAX} unordered combining marks in a row"
+        raise Invalid(problem, "remove them, or normalise the text to NFKC first")
+
+
+def has_unordered_marks(text: str) -> bool:
+    """Whether it has a run of more than `MARK_RUN_MAX` that normalisation would have to sort."""
+    if text.isascii() or not any(map(_is_mark, text[::MARK_RUN_MAX])):
+        return False
+    runs = _long_mark_runs().finditer(text)
+    return not all(unicodedata.is_normalized("NFKD", run[0]) for run in runs)
 
 
 def _is_mark(character: str) -> bool:

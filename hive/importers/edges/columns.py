@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from hive.errors import ConfigError
-from hive.importers.model import LastRow
+from hive.importers.model import Header, LastRow
 
 REQUIRED: Final = ("subject", "relation", "object")
 DEFAULT_RELATION: Final = "related_to"
@@ -105,9 +105,10 @@ class Findings:
         self.ignored_fields: set[str] = set()
         self.notes: set[str] = set()
         self.last_row: LastRow | None = None
+        self.header: Header | None = None
 
 
-@lru_cache(maxsize=256)
+@lru_cache(maxsize=2**16)
 def normalised_key(key: str) -> str:
     """The name without case, separators and the annotations of a Neo4j header."""
     name = key.strip().lower()

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from pathlib import PurePath
 from typing import Final
 
 from hive.errors import ConfigError
 from hive.importers.edges.columns import end_names
-from hive.importers.edges.tables import find_header
 
 _START_CHARACTERS: Final = 16_384
 _RDF_TERM: Final = r"(?:<[a-z]+:[^\s<>]*>|_:\w+)"
@@ -29,10 +29,9 @@ def is_graphml(text: str) -> bool:
     return start.startswith("<") and bool(re.search(r"<(\w+:)?graphml\b", start))
 
 
-def is_edge_table(text: str) -> bool:
+def is_edge_header(columns: Sequence[str]) -> bool:
     """Whether the header is unmistakable. `from,to` and `start,end` also name senders and dates."""
-    header = find_header(text)
-    ends = end_names(tuple(header.columns)) if header else None
+    ends = end_names(tuple(columns))
     return ends is not None and ends[0] not in ("from", "start")
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import csv
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice, zip_longest
-from typing import Final, Literal, NamedTuple
+from typing import Final
 
 from hive.errors import ConfigError
 from hive.importers.edges.columns import (
@@ -20,82 +20,86 @@ from hive.importers.edges.columns import (
 )
 from hive.importers.edges.headerless import infer_columns, parse_attributes, split_attributes
 from hive.importers.edges.nodes import Nodes, node_names, with_names
-from hive.importers.model import LastRow
+from hive.importers.formats import delimited
+from hive.importers.formats.delimited import SAMPLE_LINE_COUNT, Table
+from hive.importers.model import Header, LastRow, Reading
 from hive.importers.text import lines_with_ends
 
-HEADER_LINE_MAX: Final = 20
-"""A table's header may follow a few title lines."""
-_SAMPLE_LINE_COUNT: Final = 1_000
+HEADER_ROW_MAX: Final = 20
+"""A table's header may follow a few titles. Further down, such a row is more likely a link."""
 _REGULAR_SHARE_MIN: Final = 0.75
 _DELIMITERS: Final = "\t|;,"
 _COMMENT: Final = re.compile(r"(?:#+|%+)(?: |\s*$)")
-_QUOTE_HINT: Final = "put double quotes around a value that contains the delimiter"
 
 
-class Layout(NamedTuple):
-    header_line: int
-    """0 if the table has no header."""
-    delimiter: str
-    columns: list[str]
+def find_table(name: str, text: str, reading: Reading) -> Table | None:
+    """None unless a header, or the user, names both ends of an edge."""
+    if reading.columns and not end_names(reading.columns):
+        raise ConfigError(f"{name}: --columns does not name the ends of a link", hint=FIELDS_HINT)
+    return delimited.find_table(name, text, reading, _header)
 
 
-def rows(name: str, text: str, findings: Findings) -> Iterator[Row]:
-    layout = find_header(text) or _inferred_layout(name, text)
-    if not layout.header_line:
-        findings.notes.add(
-            f"The file has no header, so every line is read as: {', '.join(layout.columns)}. "
-            "If that is wrong, add a header."
-        )
-        attributes = (split_attributes(line, layout.delimiter)[1] for line in lines_with_ends(text))
-        if len(layout.columns) == 2 and any(attributes):
-            return _pair_rows(text, layout)
-    found = _rows(name, text, layout, findings)
-    if {"_id", "_start", "_end"}.issubset(layout.columns):
-        return _without_node_rows(found, findings)
-    return found
-
-
-def find_header(text: str) -> Layout | None:
-    """The first line that names both ends of an edge. Hive's own names have priority."""
-    layouts = [
-        Layout(number, delimiter, _cells(line, delimiter))
-        for number, line in enumerate(islice(lines_with_ends(text), HEADER_LINE_MAX), 1)
-        for delimiter in _DELIMITERS
-    ]
-    headers = [layout for layout in layouts if end_names(tuple(layout.columns))]
-    if own := [layout for layout in headers if has_own_names(layout.columns)]:
+def _header(rows: Sequence[delimited.Row]) -> delimited.Row | None:
+    """The first row that names both ends of an edge. Hive's own names have priority."""
+    headers = [row for row in rows[:HEADER_ROW_MAX] if end_names(tuple(row.cells))]
+    if own := [row for row in headers if has_own_names(row.cells)]:
         return own[0]
     # Below a full row, a line such as `start,antonym,end` is data.
     for header in headers[:1]:
-        above = [layout for layout in layouts if layout.header_line < header.header_line]
-        if not any(len(layout.columns) == 3 and all(layout.columns) for layout in above):
+        above = (row.cells for row in rows if row.line < header.line)
+        if not any(len(cells) == 3 and all(cells) for cells in above):
             return header
     return None
 
 
-def _inferred_layout(name: str, text: str) -> Layout:
-    sample = islice(lines_with_ends(text), _SAMPLE_LINE_COUNT)
+def table_rows(table: Table, findings: Findings) -> Iterator[Row]:
+    findings.header = Header(table.name, table.header.line, table.header.cells, "")
+    found = _rows(table, findings)
+    if {"_id", "_start", "_end"}.issubset(table.header.cells):
+        return _without_node_rows(found, findings)
+    return found
+
+
+def list_rows(name: str, text: str, reading: Reading, findings: Findings) -> Iterator[Row]:
+    """Of a file in which `find_table` has found no header."""
+    delimiter, line, columns = _inferred_layout(name, text, reading.delimiter)
+    # Such lists are usually unquoted, so a stray quote must not swallow the lines after it.
+    is_quoted = delimiter not in "\t|" if reading.quotes is None else reading.quotes
+    table = Table(name, text, delimiter, is_quoted, delimited.Row(line, columns, len(columns)))
+    if line:
+        return table_rows(table, findings)
+    findings.notes.add(
+        f"The file has no header, so every line is read as: {', '.join(columns)}. "
+        "If that is wrong, name the columns with `--columns`."
+    )
+    attributes = (split_attributes(line, delimiter)[1] for line in lines_with_ends(text))
+    return _pair_rows(table) if len(columns) == 2 and any(attributes) else _rows(table, findings)
+
+
+def _inferred_layout(name: str, text: str, given: str | None) -> tuple[str, int, list[str]]:
+    """The delimiter, the line of a header that spaces separate or else 0, and the columns."""
+    sample = islice(lines_with_ends(text), SAMPLE_LINE_COUNT)
     lines = {
         number: line
         for number, line in enumerate(sample, 1)
         if line.strip(f"{_DELIMITERS} \r\n") and not _COMMENT.match(line)
     }
     candidates = [
-        (delimiter, _regular_rows(lines.values(), delimiter)) for delimiter in _DELIMITERS
+        (delimiter, _regular_rows(lines.values(), delimiter)) for delimiter in given or _DELIMITERS
     ]
     # A name may contain another delimiter, so triples have priority.
     candidates.sort(key=lambda candidate: not any(len(row) == 3 for row in candidate[1]))
     for delimiter, found in candidates:
-        if columns := infer_columns(found, is_spaced=False):
-            return Layout(0, delimiter, columns)
+        if columns := infer_columns(found, is_spaced=delimiter == " "):
+            return delimiter, 0, columns
     is_delimited = any(found for _, found in candidates)
     found = [] if is_delimited else _regular_rows(lines.values(), " ")
     if found and end_names(tuple(header := _cells(lines[min(lines)].strip(), " "))):
-        return Layout(min(lines), " ", header)
+        return " ", min(lines), header
     # One line of a few words is more likely a message, such as "Not Found" from a failed download.
     is_list = len(found) > 1 or any(split_attributes(line, " ")[1] for line in lines.values())
     if is_list and (columns := infer_columns(found, is_spaced=True)):
-        return Layout(0, " ", columns)
+        return " ", 0, columns
     raise ConfigError(
         f"{name}, line 1: no header with subject, relation and object was found, "
         "and the lines are neither such triples nor pairs of names",
@@ -127,16 +131,19 @@ def _cells(line: str, delimiter: str) -> list[str]:
     return next(csv.reader([start], delimiter=delimiter, skipinitialspace=True))
 
 
-def _pair_rows(text: str, layout: Layout) -> Iterator[Row]:
+def _pair_rows(table: Table) -> Iterator[Row]:
     """Each line has two names, and perhaps networkx's dictionary of attributes."""
-    for number, line in enumerate(lines_with_ends(text), 1):
-        ends, attributes = split_attributes(line, layout.delimiter)
-        cells = _cells(ends.strip(" \r\n"), layout.delimiter)
+    for number, line in enumerate(lines_with_ends(table.text), 1):
+        ends, attributes = split_attributes(line, table.delimiter)
+        cells = _cells(ends.strip(" \r\n"), table.delimiter)
         if _COMMENT.match(line) or not "".join(cells).strip():
             continue
         place = f"line {number}"
         if not attributes or len(cells) != 2:
-            yield _row(place, layout.columns, cells)
+            width = len(cells)
+            while not cells[-1].strip():
+                cells.pop()
+            yield _edge(table, delimited.Row(number, cells, width))
             continue
         try:
             yield Row(place, edge_pairs(cells[0], cells[1], parse_attributes(attributes)))
@@ -144,36 +151,29 @@ def _pair_rows(text: str, layout: Layout) -> Iterator[Row]:
             yield Row(place, error)
 
 
-def _rows(name: str, text: str, layout: Layout, findings: Findings) -> Iterator[Row]:
-    offset, delimiter, header = layout
-    lines = islice(lines_with_ends(text), offset, None)
-    # These files are usually unquoted, so a stray quote must not swallow the lines after it.
-    is_unquoted = delimiter == "\t" or (delimiter == "|" and not offset)
-    quoting: Literal[0, 3] = csv.QUOTE_NONE if is_unquoted else csv.QUOTE_MINIMAL
-    reader = csv.reader(
-        lines, delimiter=delimiter, quoting=quoting, skipinitialspace=True, strict=True
-    )
-    line = last_line = offset + 1
-    widths = [len(header)]
-    try:
-        for cells in reader:
-            if is_unquoted:
-                cells = [_unquoted(cell) for cell in cells]
-            is_comment = (len(cells) == 1 or not offset) and _COMMENT.match(delimiter.join(cells))
-            if "".join(cells).strip() and cells != header and not is_comment:
-                yield _row(f"line {line}", header, cells)
-                widths.append(len(cells))
-                last_line = line
-            line = offset + reader.line_num + 1
-    except csv.Error as error:
-        raise ConfigError(f"{name}, line {line}: invalid CSV ({error})", hint=_QUOTE_HINT) from None
-    findings.last_row = LastRow.of(last_line, widths, text)
+def _rows(table: Table, findings: Findings) -> Iterator[Row]:
+    header = table.header
+    widths = [header.width]
+    last_line = header.line
+    for row in table.rows():
+        if not table.is_quoted:
+            row = row._replace(cells=[_unquoted(cell) for cell in row.cells])
+        may_be_comment = len(row.cells) == 1 or not header.line
+        is_comment = may_be_comment and _COMMENT.match(table.delimiter.join(row.cells))
+        if row.line < header.line and not is_comment:
+            findings.notes.add("The rows above the header are left out.")
+        elif row.line > header.line and row.cells != header.cells and not is_comment:
+            yield _edge(table, row)
+            widths.append(row.width)
+            last_line = row.line
+    findings.last_row = LastRow.of(last_line, widths, table.text)
 
 
-def _row(place: str, header: list[str], cells: list[str]) -> Row:
-    if "".join(cells[len(header) :]).strip():
-        return Row(place, ConfigError(f"more than {len(header)} columns", hint=_QUOTE_HINT))
-    return Row(place, [pair for pair in zip_longest(header, cells[: len(header)]) if any(pair)])
+def _edge(table: Table, row: delimited.Row) -> Row:
+    names = table.header.cells
+    cells = row.cells + [""] * (min(row.width, len(names)) - len(row.cells))
+    pairs = [(name or "", cell) for name, cell in zip_longest(names, cells) if name or cell]
+    return Row(f"line {row.line}", table.fault_of(row) or pairs)
 
 
 def _without_node_rows(found: Iterator[Row], findings: Findings) -> Iterator[Row]:
@@ -195,7 +195,7 @@ def _without_node_rows(found: Iterator[Row], findings: Findings) -> Iterator[Row
 
 
 def _unquoted(cell: str) -> str:
-    """Removes the quotes that spreadsheets put around a TSV value."""
+    """Removes the quotes that spreadsheets put around a name, in a file that has stray ones too."""
     inner = cell[1:-1]
     is_quoted = cell == f'"{inner}"' and '"' not in inner.replace('""', "")
     return inner.replace('""', '"') if is_quoted else cell

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.graph.model import format_time
-from hive.importers.model import PLACEMENT_FIELDS, Document, FileRecord, Origin
+from hive.importers.dates import AmbiguousDate
+from hive.importers.model import PLACEMENT_FIELDS, Document, FileRecord, Origin, Rules
 from hive.importers.values import is_missing, nested, number_of, tags_of, typed
 from hive.memory.deltas.attributes import ATTRIBUTES
 from hive.memory.deltas.metadata import PRIORITY_MAX, is_json_value
@@ -26,7 +27,7 @@ _FIELDS: Final = {
 }
 
 
-@lru_cache(maxsize=256)
+@lru_cache(maxsize=2**16)
 def field_of(key: str) -> str | None:
     """The field that a key or column stands for."""
     return _FIELDS.get(re.sub(r"[\s_-]", "", key).lower())
@@ -77,7 +78,14 @@ def add_row(
     document.records.append(FileRecord(cells, place, range(first, len(document.items))))
 
 
-def add(document: Document, values: dict[str, Any], others: Mapping[str, Any], place: str) -> None:
+def add(
+    document: Document,
+    values: dict[str, Any],
+    others: Mapping[str, Any],
+    place: str,
+    *,
+    must_fit: bool = True,
+) -> None:
     """Adds the result of `split`, with the other members as metadata."""
     metadata = dict(values.get("metadata", {}))
     for key, value in others.items():
@@ -85,15 +93,18 @@ def add(document: Document, values: dict[str, Any], others: Mapping[str, Any], p
             metadata[key] = value
         elif metadata.get(key) != value:
             document.left_out[f"field `{key}`"] += 1
-    document.add(**{"text": "", "source": place, **values, "metadata": metadata})
+    document.add(**{"text": "", "source": place, **values, "metadata": metadata}, must_fit=must_fit)
 
 
-def split(document: Document, record: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+def split(
+    document: Document, record: Mapping[str, Any], field_of: Callable[[str], str | None] = field_of
+) -> tuple[dict[str, Any], dict[str, Any]]:
     """A record's memory fields, and its other members.
 
     Other programs use names such as `priority` and `date` in their own ways, so such a value that
     hive cannot read is reported and counts among the others. Bad validity is an error, because
-    without it the memory would claim to be always true.
+    without it the memory would claim to be always true. So is an ambiguous date, which the user
+    can settle.
     """
     values: dict[str, Any] = {}
     others: dict[str, Any] = {}
@@ -106,7 +117,9 @@ def split(document: Document, record: Mapping[str, Any]) -> tuple[dict[str, Any]
             continue
         try:
             values[field] = _converted(document, field, key, value)
-        except ConfigError:
+        except ConfigError as error:
+            if isinstance(error, AmbiguousDate) and document.reading.rules is Rules.CURRENT:
+                raise
             if field in ("text", "source", "tags", "valid_from_ms", "valid_until_ms"):
                 raise
             document.left_out[f"unreadable or ambiguous `{key}`"] += 1

@@ -1,4 +1,4 @@
-"""Points out rows of totals or units. They are still imported, because they may be records."""
+"""Finds rows of totals or units. Unless that is certain, they are pointed out and imported."""
 
 from __future__ import annotations
 
@@ -8,18 +8,39 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final
 
+from hive.importers.formats.delimited import Row
 from hive.importers.formats.numbers import NumberColumn
 from hive.importers.model import FileRecord
 from hive.importers.values import is_missing
 
 NAMED_COUNT_MAX: Final = 5
 SUMMED_COUNT_MIN: Final = 3
+SAMPLE_COUNT: Final = 20
+UNIT_CHARACTERS_MAX: Final = 24
+_NUMBER: Final = re.compile(r"[-+$€£]?\.?\d[\d.,:/ TZ+%-]*")
+"""A number, date or time."""
+_MARKED_UNIT: Final = re.compile(r"\(.*\)|\[.*\]|units?|text|string|name|date", re.IGNORECASE)
 _TOTAL: Final = re.compile(
     r"(?:grand |sub-?)?tota(?:ls?|le|al)(?: \S+)?|\S+ total|sum|(?:gesamt|zwischen)?summe|gesamt"
     r"|итого|合計|合计|总计",
     re.IGNORECASE,
 )
 _AMOUNT: Final = re.compile(r"[-+($€£¥ ]*\.?\d")
+
+
+def units_line(rows: Sequence[Row]) -> int | None:
+    """The first row's line if it holds units: short words above numbers, and no data elsewhere."""
+    if len(rows) < 2:
+        return None
+    is_unit = []
+    for at, cell in enumerate(rows[0].cells):
+        if not is_missing(cell):
+            below = [x for row in rows[1:] for x in row.cells[at : at + 1] if not is_missing(x)]
+            is_numeric = bool(below) and all(map(_NUMBER.fullmatch, below))
+            is_word = len(cell) <= UNIT_CHARACTERS_MAX and not _NUMBER.match(cell)
+            is_marked = _MARKED_UNIT.fullmatch(cell) and not any(map(_MARKED_UNIT.fullmatch, below))
+            is_unit.append(is_word and (is_numeric or is_marked))
+    return rows[0].line if is_unit and all(is_unit) else None
 
 
 def summary_warnings(
@@ -31,7 +52,7 @@ def summary_warnings(
     found = {row.place: "totals" for row in labelled}
     if _ends_with_sums(rows, columns):
         found[rows[-1].place] = "totals"
-    if _starts_with_units(rows[:20], columns):
+    if _starts_with_units(rows[:SAMPLE_COUNT], columns):
         found[rows[0].place] = "units"
     for place, kind in found.items():
         yield f"{place} looks like a row of {kind}, and is imported like any other row"

@@ -29,10 +29,11 @@ def matches(record: Mapping[str, Any]) -> bool:
 
 def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     for number, memory in enumerate(objects(record, "memories"), 1):
-        with located(f"memory {number}"):
+        with located(name := f"memory {number}"), document.validating(f"{place}: {name}", None):
             _read_memory(document, memory)
     for number, link in enumerate(objects(record, "links"), 1):
-        with document.skipping(f"{document.name}: link {number}"):
+        name = f"link {number}"
+        with located(name), document.validating(f"{document.name}: {name}", {}):
             source, relation, target, start, end, observer = (
                 member(link, key, str) for key in _LINK_FIELDS
             )
@@ -61,4 +62,4 @@ def _read_memory(document: Document, memory: dict[str, Any]) -> None:
         others["scope"] = PRIVATE  # nothing else would show that the mark is ai-memory's
     if others:
         metadata["ai_memory"] = others
-    document.add(values.pop("text", "") or values.get("title", ""), **values)
+    document.add(values.pop("text", "") or values.get("title", ""), must_fit=True, **values)

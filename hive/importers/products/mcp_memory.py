@@ -24,7 +24,7 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
             _read_entity(document, each, place, f"{place}#entity{number}")
         else:
             keys = ("from", "relationType", "to")
-            with document.skipping(place):
+            with document.validating(place, {}):
                 fact = checked_fact(*(member(each, key, str) for key in keys))
                 document.add_link(fact, place if each is record else f"{place}#link{number}")
             document.left_out.update(f"field `{key}`" for key in each if key not in (*keys, "type"))
@@ -44,7 +44,7 @@ def _read_entity(
     document: Document, entity: Mapping[str, Any], place: str, name_place: str
 ) -> None:
     name, kind = member(entity, "name", str), member(entity, "entityType", str)
-    with document.skipping(f"{place}: the entity"):
+    with document.validating(f"{place}: the entity", {}):
         name = checked_name(name)
         document.entities.append(name)
         document.statement_places[name] = name_place

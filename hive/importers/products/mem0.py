@@ -26,7 +26,7 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     if "memory" not in record:
         names = [member(record, key, str) for key in ("source", "relationship")]
         target = member(record, "target", str) or member(record, "destination", str)
-        with document.skipping(place):
+        with document.validating(place, {}):
             document.add_link(checked_fact(names[0], names[1], target), place)
         return
     document.has_cells = True  # another `user_id` makes an equal text another person's memory

@@ -11,7 +11,7 @@ from hive.importers.formats.tables import with_cells
 from hive.importers.model import Document, Edits, Item
 from hive.importers.rows.conflicts import Conflict
 from hive.importers.rows.history import Kind, Source
-from hive.importers.rows.identities import column_digests
+from hive.importers.rows.identities import column_digests, counter_column
 from hive.importers.rows.planning import Action, Event, Reason, Record, Row, RowPlan
 from hive.importers.rows.sources import names_of
 from hive.store.import_history import hash_name
@@ -123,6 +123,10 @@ class Change:
         ]
 
     def to_store(self, row: Row) -> Item:
-        if row.cells and row.item in self.document.passages:  # a table's row without a text
-            return with_cells(row.item, row.cells)
-        return row.item
+        cells = self.document.shown_cells.get(row.item, {})
+        counter = self.counter_column if row.key else ""
+        return with_cells(row.item, cells, counter) if cells or counter else row.item
+
+    @cached_property
+    def counter_column(self) -> str:
+        return counter_column(self.document, self.source.key)

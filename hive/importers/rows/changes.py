@@ -11,7 +11,8 @@ from typing import Final
 from hive.errors import ConfigError, NotFound
 from hive.graph.model import Fact
 from hive.importers.digests import link_mark
-from hive.importers.model import Caller, Document, Edits, Item, Options, real_path
+from hive.importers.files import has_reading
+from hive.importers.model import Caller, Document, Edits, FileRecord, Item, Options, real_path
 from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.change import Change
 from hive.importers.rows.conflicts import reconcile
@@ -19,6 +20,7 @@ from hive.importers.rows.edits import find_edits, find_leftovers, replaces_name
 from hive.importers.rows.erasures import Erasures
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
+    has_key_id,
     key_columns,
     link_erasure_mark,
     link_row,
@@ -37,9 +39,11 @@ from hive.importers.rows.planning import (
     Row,
     RowPlan,
     State,
+    key_part,
     plan_rows,
 )
 from hive.importers.rows.renames import file_id, keeps_words
+from hive.importers.rows.rereading import follow_rows
 from hive.importers.rows.sharing import SharedRecords
 from hive.importers.rows.sketches import event_for, lacks_cells, later_rows, sketch_of
 from hive.importers.rows.sources import Sources
@@ -112,7 +116,7 @@ class Changes:
         before = known
         similar: list[Source] = []
         if not known and self._history.sources:
-            rows = text_rows(document, ())[0]
+            rows = text_rows(document.previous or document, ())[0]
             candidates, similar = self._find_moved(Kind.TEXTS, document, rows)
             before = next((old for old in candidates if self._is_renamed(old, document)), None)
         if before and options.sync and not options.key:  # or erased rows would lose their ids
@@ -143,8 +147,7 @@ class Changes:
             return False
         # The earlier import may have started in a higher folder.
         parts = Path(real_path(document.path)).parts[-len(Path(name).parts) :]
-        path = "/".join((*parts, document.name))
-        return keeps_words(name, path, is_table=bool(document.records))
+        return keeps_words(name, ("/".join(parts), document.name), is_table=bool(document.records))
 
     def _stored_name(self, source: Source) -> str | None:
         """The file name that its memories cite. None if none of them is current."""
@@ -185,6 +188,10 @@ class Changes:
         self._history.records(*(change.source.id for change in self.all))  # one request for all
         for change in self.all:
             self.adoption.finish_batches(change.source)
+        may_update = not (self._options.keep_old or "supersede" in self._history.denied)
+        for change in self.texts:
+            if previous := change.document.previous:
+                follow_rows(self._history, change, previous, may_update=may_update)
         shared = SharedRecords(self._history, self.sources, self.texts)
         self._plan_texts(shared)
         links = [change for change in self.all if change.source.kind.has_links]
@@ -194,9 +201,33 @@ class Changes:
         for change in self.all:
             self._choose_endings(change)
             self._history.declare(change.source)
+        for change in self.texts:
+            if has_reading(change.document.path):
+                self._history.note_reading(change.source.id, change.document.reading)
+            if change.document.header:
+                self._require_choice(change)
         self._pair_leftovers()
         shared.release(self.all)
         shared.write_once(self.texts)
+
+    def _require_choice(self, change: Change) -> None:
+        """Without ids, nothing shows whether a table was corrected or replaced by another batch."""
+        id = change.source.id
+        if self._options.sync or self._options.keep_old:
+            self._history.note_keeps_old(id, is_on=self._options.keep_old)
+            return
+        count = sum(not has_key_id(record.last.identity) for record in change.plan.outdated)
+        if count and not self._history.keeps_old.get(id):
+            new = {row.content for row in change.new_rows}
+            places = (
+                x for row, x in zip(change.rows, change.places, strict=True) if row.content in new
+            )
+            first = next((f"; the first new row is {place}" for place in places), "")
+            raise ConfigError(
+                f"{change.document.path} has no ids, and {count:,} of its stored rows "
+                f"changed or vanished{first}",
+                hint="pass `--sync` to end the old rows, or `--keep-old` to keep them from now on",
+            )
 
     def _erasures(self, changes: Sequence[Change]) -> Erasures:
         read = self._current_items
@@ -312,6 +343,7 @@ class Changes:
             plan.outdated = [x for x in plan.outdated if x.last.identity not in stated]
         if not change.source.kind.has_links:
             self._keep_before_withheld_edits(change)
+            _keep_before_invalid_rows(change)
         if not self._options.keep_old:
             self._replace_outdated(change)
         elif not change.source.kind.has_links:
@@ -473,6 +505,30 @@ class Changes:
             for row, reason in change.plan.withheld
             if reason is not Reason.EXPIRED and reason not in _FOR_CONTENT
             if row.identity not in erased and row.content not in ended
+        ]
+
+
+def _keep_before_invalid_rows(change: Change) -> None:
+    """A skipped row is still in its file. If its cells are unknown, it may be any record."""
+    plan = change.plan
+    invalid = change.document.invalid_rows
+    if None in invalid and plan.outdated:
+        change.document.warnings.append(
+            f"{change.document.name} has an unreadable row, so none of its entries end"
+        )
+        plan.outdated = []
+    elif invalid and plan.outdated:
+        skipped = Document(Path(), "")
+        for at, cells in enumerate(filter(None, invalid)):
+            skipped.items.append(Item(str(at)))
+            skipped.records.append(FileRecord(cells, "", range(at, at + 1)))
+        rows = text_rows(skipped, change.source.key)[0]
+        ids = {key_part(row.identity) for row in rows}
+        similar = {record for _, record in later_rows(plan.outdated, rows)}
+        plan.outdated = [
+            old
+            for old in plan.outdated
+            if key_part(old.last.identity) not in ids and old not in similar
         ]
 
 

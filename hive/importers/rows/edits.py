@@ -195,6 +195,7 @@ def _completes(old: Item, new: Item) -> bool:
         and (old.title, old.source_name) in (("", new.source_name), (new.title, new.source_name))
         and all(
             _is_same(value, metadata.get(key))
+            or (key not in metadata and f"\n{key}: " in f"\n{new.text}")  # now a cell of text
             for key, value in parse_metadata(without_cells(old).metadata).items()
         )
     )

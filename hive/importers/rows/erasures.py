@@ -117,6 +117,7 @@ class Erasures:
             _is_same_file(change.source, other)
             or self._may_be_sibling(change.source, other)
             or (change.document.records and self._scope.covers(other.location))
+            or _has_same_counter(change, other)
             for change in self._changes.values()
         )
 
@@ -309,6 +310,7 @@ class Erasures:
         ids = related | {change.source.id}
         if change.document.records:
             ids.update(id for id in self._erased if self._scope.covers(self._all[id].location))
+            ids.update(id for id in self._erased if _has_same_counter(change, self._all[id]))
         if passages := self._sources.known(Kind.PASSAGES, change.document):
             ids.add(passages.id)
         present = {row.erasure_mark for row in change.rows}
@@ -523,6 +525,11 @@ def _digests(row: Row) -> list[str]:
     """Each way in which it can match an event of another source; see `event_digests`."""
     paragraph = [*paragraph_digests(sketch_of(row)), *list_parts(row)] if row.passages else []
     return [key_part(row.identity), row.content, row.erasure_mark, *paragraph]
+
+
+def _has_same_counter(change: Change, other: Source) -> bool:
+    """A row that was stored without `KEY_COLUMN` has its number in the node's digests."""
+    return other.key == change.source.key and bool(change.counter_column)
 
 
 def _is_same_file(one: Source, other: Source) -> bool:

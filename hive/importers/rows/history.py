@@ -13,6 +13,8 @@
     folder   the hashed location of the imported folder that a table is in
     path     the hashed path of a later file of a named source, for a forget by source
     line-break  whether a table ended with a line break
+    reading  the rules and options by which a table or JSON file is read (`model.Reading`)
+    keep-old  whether a table without ids keeps the rows that have changed or vanished
     home     the default agent of this home or of a standby
     machine  a machine that has imported a source's path, and whether it synced it (`missing`)
     fingerprint  what lets the next import skip an unchanged file (`unchanged`)
@@ -38,7 +40,7 @@ from typing import Any, Final, NamedTuple
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
 from hive.batches import batched
 from hive.errors import StateError
-from hive.importers.model import Caller, SharedLines
+from hive.importers.model import Caller, Reading, SharedLines
 from hive.importers.rows.authority import Authority
 from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Event, Loss, Record, State, join_records, records_of
@@ -53,10 +55,12 @@ from hive.store.import_log import (
     FOLDER,
     HOME_AGENT,
     IDS,
+    KEEP_OLD,
     LINE_BREAK,
     MACHINE,
     MARKS,
     PATH,
+    READING,
     RECHECK,
     SOURCE,
     ImportLogEntry,
@@ -69,6 +73,7 @@ EARLIER_PAIR_COUNT_MAX: Final = 256
 """The node reads such an entry only if it is a single block."""
 REQUEST_COUNT_MAX: Final = 16
 """An import that has asked for rows so often is large, and fetches all that are left."""
+_OF_SOURCE: Final = (COLUMNS, FILE, FOLDER, KEEP_OLD, LINE_BREAK, MACHINE, PATH, READING)
 _MALFORMED: Final = (ValueError, TypeError, LookupError, RecursionError)
 """An agent can add any content."""
 
@@ -146,6 +151,8 @@ class History:
         self.folders: dict[str, str] = {}
         self._later_paths: set[tuple[str, str]] = set()
         self.ends_with_line_break: dict[str, bool] = {}
+        self.readings: dict[str, Reading] = {}
+        self.keeps_old: dict[str, bool] = {}
         self.machines: dict[str, dict[str, bool]] = defaultdict(dict)
         """By source: whether each machine that has imported it has also synced it."""
         self.fingerprints: dict[str, Fingerprint] = {}
@@ -275,7 +282,7 @@ class History:
             self._apply(entry, kind, values)
         elif kind == MARKS:  # it may be this agent's former identity
             self.shared_marks.append(SharedLines(entry.id, agent, str(values[0])))
-        elif kind in (SOURCE, EVENTS, IDS, COLUMNS, FILE, FOLDER, LINE_BREAK, MACHINE, PATH):
+        elif kind in (SOURCE, EVENTS, IDS, *_OF_SOURCE):
             source = self._source_of.get(values[0]) if kind == IDS else values[0]
             if source and authority.may_change(entry.stamp, source):
                 self._apply(entry, kind, values)
@@ -322,6 +329,10 @@ class History:
             self._later_paths.add((values[0], str(values[1])))
         elif kind == LINE_BREAK:
             self.ends_with_line_break[values[0]] = bool(values[1])
+        elif kind == READING:
+            self.readings[values[0]] = Reading.parse(values[1:])
+        elif kind == KEEP_OLD:
+            self.keeps_old[values[0]] = bool(values[1])
         elif kind == MACHINE:
             source, machine, is_synced = values
             self.machines[source][machine] = self.machines[source].get(machine) or bool(is_synced)
@@ -409,7 +420,10 @@ class History:
 
     def _fetch_states(self, batches: Iterable[Batch], *, changes: bool = True) -> None:
         ids = ((id, batch.clock) for batch in batches for id in self._ids.get(batch.id, ()) if id)
-        self._fetch_losses(dict(ids), changes=changes)
+        written_ms: dict[str, int] = {}
+        for id, clock in ids:  # a later batch can name the same delta
+            written_ms.setdefault(id, clock)
+        self._fetch_losses(written_ms, changes=changes)
 
     def _fetch_losses(self, written_ms: Mapping[str, int], *, changes: bool) -> None:
         new = [id for id in written_ms if id not in self._asked and id not in self._losses]
@@ -467,6 +481,14 @@ class History:
     def note_line_break(self, source: str, *, is_present: bool) -> None:
         if self.ends_with_line_break.get(source, False) != is_present:
             self._add(LINE_BREAK, source, is_present)
+
+    def note_reading(self, source: str, reading: Reading) -> None:
+        if self.readings.get(source) != reading._replace(skips_invalid=False):
+            self._add(READING, source, *reading[:-1])
+
+    def note_keeps_old(self, source: str, *, is_on: bool) -> None:
+        if self.keeps_old.get(source, False) != is_on:
+            self._add(KEEP_OLD, source, is_on)
 
     def note_machine(self, source: str, machine: str, *, is_synced: bool) -> None:
         if self.machines[source].get(machine) not in (True, is_synced):

@@ -25,6 +25,8 @@ DUPLICATES_SHOWN: Final = 20
 KEY_GUESS_COUNT_MAX: Final = 256
 ID_FORM_COUNT_MAX: Final = 1_024
 COLUMN_COUNT_MAX: Final = 64
+COUNTER_STEP_MAX: Final = 100
+"""The largest average gap between running numbers, which deleted rows leave."""
 _COMPARED: Final = attrgetter(*(name for name in FIELDS if name != "source"))
 
 
@@ -146,7 +148,7 @@ def with_erased_ids(
 
     Those are any columns with distinct values, among them at least half of the source's ids.
     """
-    keyed = [record for record in records if "/" in record.last.identity]
+    keyed = [record for record in records if has_key_id(record.last.identity)]
     if not (erased := erased_keys(keyed)):
         return []
     ids = {key_part(record.last.identity) for record in keyed}
@@ -179,6 +181,22 @@ def id_digests(row: Row, forms_of: Callable[[str], Iterable[str]]) -> set[str]:
     return set(map(digest_of, islice(forms, ID_FORM_COUNT_MAX))) if row.key else set()
 
 
+def has_key_id(identity: str) -> bool:
+    return "/" in identity
+
+
+def counter_column(document: Document, key: Sequence[str]) -> str:
+    """The key column if it has running numbers, and is not one that always counts as an id."""
+    if len(key) != 1 or list(key) in DEFAULT_KEYS:
+        return ""
+    name = next((name for name in _columns(document) if column_name(name) == key[0]), "")
+    ids = [str(record.cells[name]) for record in document.records if record.cells.get(name)]
+    if not (ids and all(id.isdecimal() and len(id) < 20 for id in ids)):
+        return ""
+    numbers = list(map(int, ids))
+    return name if max(numbers) - min(numbers) < COUNTER_STEP_MAX * len(numbers) else ""
+
+
 def id_kind(identity: str) -> str:
     """The digest of the key columns' names. Empty for the ids of another product's export."""
     return identity.partition("/")[2][:8]
@@ -195,7 +213,7 @@ def _key_values(cells: Mapping[str, Any], key: Iterable[str]) -> tuple[str, ...]
     return tuple([canonical(str(named.get(name, ""))) for name in key])
 
 
-@lru_cache(maxsize=1_024)
+@lru_cache(maxsize=2**16)
 def column_name(name: str) -> str:
     return "".join(name.lower().replace("_", " ").replace("-", " ").split())
 

@@ -16,8 +16,8 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence, Set
-from functools import cached_property
+from collections.abc import Callable, Iterable, Iterator, Sequence, Set
+from functools import cached_property, wraps
 from itertools import chain, islice
 from typing import Final, Generic, NamedTuple, TypeVar
 
@@ -114,12 +114,30 @@ def _values(row: Row, without: Sequence[str] = ()) -> list[str]:
     ]
 
 
+def _once_per_record(function: Callable[[Row], str]) -> Callable[[Row], str]:
+    """The pieces of a wide row follow each other, and each has all of its cells."""
+    last: tuple[object, Sequence[str], str] = (object(), (), "")
+
+    @wraps(function)
+    def cached(row: Row) -> str:
+        nonlocal last
+        cells, key, result = last
+        if row.cells is not cells or row.key != key:
+            result = function(row)
+            last = row.cells, row.key, result
+        return result
+
+    return cached
+
+
+@_once_per_record
 def _keyed_sketch(row: Row) -> str:
     cells = KEYED + digest_of(*sorted(_values(row, without=row.key)))
     spellings = id_digests(row, later_forms) - {key_part(row.identity)}
     return f"{cells};{','.join(sorted(spellings))}" if spellings else cells
 
 
+@_once_per_record
 def _cell_sketch(row: Row) -> str:
     values = sorted(_values(row), key=lambda value: not any(map(str.isalpha, value)))
     digests = [digest_of(value)[:8] for value in values[:PART_COUNT_MAX]]

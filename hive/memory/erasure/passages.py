@@ -7,7 +7,8 @@ case, accents, spacing and punctuation make no difference. An entry has all of a
     the version is short    and the two are equal, with their titles and metadata; or the entry's
                             metadata has two or more values, and those are the version's passages
 
-The version's id and headings do not count. Nothing depends on how rare a passage is.
+The version's id, its running number and its headings do not count.
+Nothing depends on how rare a passage is.
 
 The erased text is gone when an import asks. So a version leaves `clues`: sets of strings, of which
 the node keeps keyed digests. An entry has all of the version if its `marks` include one whole set.
@@ -38,6 +39,9 @@ CELL: Final = "c"
 EQUAL: Final = "="
 METADATA: Final = "m"
 RECORD: Final = "#"
+
+KEY_COLUMN: Final = "import_key_column"
+"""The metadata key under which an import names a row's column of running numbers."""
 
 _ID_NAMES: Final = ("id", "key", "import_id")
 _ACCENT: Final = re.compile("[\u0300-\u036f\u0591-\u05c7\u064b-\u065f\ufe00-\ufe0f]")
@@ -154,9 +158,13 @@ def source_name(content: Content) -> str:
 class Passages:
     """The passages of one version or entry."""
 
-    def __init__(self, content: Content) -> None:
+    def __init__(self, content: Content, *, counts_number: bool = False) -> None:
+        """With `counts_number`, a running number is an ordinary cell."""
         self.content = content
-        metadata = parse_metadata(content.metadata) if content.metadata else {}
+        metadata = dict(parse_metadata(content.metadata)) if content.metadata else {}
+        counter = metadata.pop(KEY_COLUMN, None)
+        has_counter = isinstance(counter, str) and not counts_number
+        self._id_names = (*_ID_NAMES, str(counter).lower()) if has_counter else _ID_NAMES
         self._values = {name: "\n\n".join(_flattened(value)) for name, value in metadata.items()}
         self.headings, body = self._split_headings()
         self._is_row = False
@@ -190,7 +198,7 @@ class Passages:
             self._is_row = True
             if isinstance(metadata.get(name), int | float):  # such as 1250 for "1,250"
                 self._values[name] = value
-            if name.lower() not in _ID_NAMES:
+            if name.lower() not in self._id_names:
                 lines.append(f"\n{value}\n")
         return "\n".join(lines)
 
@@ -206,11 +214,15 @@ class Passages:
     @cached_property
     def cells(self) -> dict[str, str]:
         """Its `fields` without the id, sorted by name."""
-        return {name: self.fields[name] for name in sorted(self.fields) if name not in _ID_NAMES}
+        return {
+            name: self.fields[name] for name in sorted(self.fields) if name not in self._id_names
+        }
 
     @cached_property
     def _in_metadata(self) -> list[str]:
-        values = (value for name, value in self._values.items() if name.lower() not in _ID_NAMES)
+        values = (
+            value for name, value in self._values.items() if name.lower() not in self._id_names
+        )
         return _sentences("\n\n".join(values)) if self._values else []
 
     @cached_property
@@ -270,9 +282,12 @@ class Passages:
             sentences += _sentences(plain)
         sentences = list(dict.fromkeys(sentences))
         passages = (PASSAGE + run for sentence in sentences for run in _runs_of_lines(sentence))
-        return _marked(CELL, _cells(sentences)).union(
+        marks = _marked(CELL, _cells(sentences)).union(
             passages, self.whole_marks, self._record_marks()
         )
+        if self._id_names != _ID_NAMES:  # the erased version may have had the number as a cell
+            marks |= Passages(self.content, counts_number=True).marks
+        return marks
 
     def index_terms(self) -> set[str]:
         """What the index lists it under."""

@@ -46,7 +46,8 @@ def test_import_checks_first_can_be_repeated_and_reads_an_export(ask, laptop, fo
     refused = laptop.type("kg", "import", "--all-or-nothing", "-", stdin=good + "a,r,b,2021,2020")
     assert (refused.exit_code, "line 1102" in refused.stderr) == (2, True)
     (folder / "links.csv").write_text(good + "a,r,b,2021,2020")
-    done = ask("kg import links.csv")
+    assert "--skip-invalid" in laptop.type("kg", "import", "links.csv").stderr
+    done = ask("kg import links.csv --skip-invalid")
     assert (done["written"], done["invalid"]) == (1_100, 1)
     ask("kg export -o all.jsonl")
     assert ask("kg import all.jsonl")["skipped"] == 1_100

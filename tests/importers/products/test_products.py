@@ -91,7 +91,7 @@ def test_claude_memories_keep_their_headings_and_projects(parsed):
     ]
 
 
-def test_oversized_fields_and_empty_records_are_reported(parsed):
+def test_an_oversized_field_is_invalid_except_in_a_source_that_has_had_one(parsed):
     large = {
         "id": "a",
         "content": "large",
@@ -102,13 +102,19 @@ def test_oversized_fields_and_empty_records_are_reported(parsed):
     }
     link = {"source_id": "a", "relation": "r", "target_id": "a"}
     ended = link | {"valid_from": "2024-05-02", "valid_until": "2024-05-01"}
-    document = parsed("a.json", {"memories": [large, {"content": ""}], "links": [ended, link]})
+    export = {"memories": [large, {"content": ""}], "links": [ended, link]}
+    with pytest.raises(ConfigError, match=r"a.json:1: memory 1: .* title over 1,024 bytes"):
+        parsed("a.json", export)
+    with pytest.raises(ConfigError, match="link 1: valid_until"):
+        parsed("a.json", export, rules=model.Rules.INHERITED)
+    document = parsed("a.json", export, rules=model.Rules.INHERITED, skips_invalid=True)
     (item,) = document.items
     assert (item.title, len(item.tags), item.valid_until_ms) == ("蜂" * 341, 32, MAY)
     assert item.import_id == "ai-memory/a"
     assert (len(document.memory_links), document.left_out.total()) == (1, 5)
     entity = {"name": "Hive", "entityType": "x" * 200, "observations": ["Hums"]}
-    assert parsed("b.json", entity).items[0].tags == ("x" * 128,)
+    with pytest.raises(ConfigError, match="tag over 128 bytes"):
+        parsed("b.json", entity)
     document = parsed("c.jsonl", lines({"text": None}, {"text": "a"}, {}, {"text": " "}))
     assert (texts(document), len(document.left_out)) == (["a"], 3)
 

@@ -78,7 +78,7 @@ def test_a_history_without_passages_is_searched_by_former_headings(space, edit, 
 def test_an_erased_row_stays_out_under_other_column_names(space):
     space.load("a.csv", "name,town\nAnna,Kiel\nBo,Ulm\n")
     erase(space)
-    assert space.load("a.csv", "city,person\nUlm,Bo\nKiel,Anna\n")["forgotten"] == 1
+    assert space.load("a.csv", "city,person\nUlm,Bo\nKiel,Anna\n", "--keep-old")["forgotten"] == 1
     assert "Anna" not in str(space.texts())
 
 

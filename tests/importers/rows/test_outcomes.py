@@ -157,7 +157,10 @@ def test_the_entries_of_a_one_line_export_are_named_and_admitted_one_by_one(spac
 
 def test_json_names_every_invalid_or_empty_record(space):
     assert len(space.load("a.json", ["a", *[""] * 120])["left_out"]) == 120
-    assert len(space.load_links("l.csv", ["a,r,b", *["a,r,c,soon"] * 30])["faults"]) == 30
+    assert (
+        len(space.load_links("l.csv", ["a,r,b", *["a,r,c,soon"] * 30], "--skip-invalid")["faults"])
+        == 30
+    )
 
 
 def test_a_long_report_shows_the_first_lines_and_json_has_them_all(space):

@@ -68,6 +68,7 @@ def test_the_key_of_a_named_folder_does_not_apply_to_its_other_files(space):
 
 @both_modes
 def test_an_erased_row_stays_out_while_most_of_its_cells_remain(space, options):
+    options = options or ["--keep-old"]
     space.load("a.csv", PEOPLE, *options)
     erase(space)
     for name, cells in (("a", "Linz,2"), ("a", "Graz,1"), ("b", "Linz,3")):
@@ -101,7 +102,7 @@ def test_an_erased_row_stays_out_when_its_table_loses_or_gains_ids(space, gains_
     tables = ["id,name,city\n1,Ida,Linz\n2,Bo,Ulm", "name,city\nIda,Linz\nBo,Ulm"]
     space.load("a.csv", tables[gains_ids])
     erase(space)
-    assert space.load("a.csv", tables[not gains_ids])["forgotten"] == 1
+    assert space.load("a.csv", tables[not gains_ids], "--keep-old")["forgotten"] == 1
     assert "Ida" not in str(space.texts())
 
 

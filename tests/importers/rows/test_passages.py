@@ -84,7 +84,8 @@ def test_the_other_paragraphs_of_a_note_are_no_copies(space):
 @pytest.mark.parametrize("note", ["is treated for diabetes", "diabetes"])
 def test_a_forget_names_the_outdated_row(space, note):
     for status in ("open", "closed"):
-        space.load("a.csv", f"name,note,status\nAnn Weller,{note},{status}\nBob,a quote,open")
+        table = f"name,note,status\nAnn Weller,{note},{status}\nBob,a quote,open"
+        space.load("a.csv", table, "--keep-old")
     assert copies(forget(space, "closed")) == versions(space, "diabetes") != []
 
 

@@ -58,7 +58,32 @@ def test_erasing_a_former_name_reaches_the_renamed_file(space):
     assert space.texts() == []
 
 
-def test_only_a_table_may_change_the_numbers_in_its_name():
-    assert keeps_words("Ann Lee.txt", "/old/lee_ann.md", is_table=False)
-    assert keeps_words("stock-monday-17.csv", "stock-tuesday-18.csv", is_table=True)
-    assert not keeps_words("patient-17.md", "patient-18.md", is_table=False)
+@pytest.mark.parametrize(
+    ("old", "new", "is_rename"),
+    [
+        ("Ann Lee.txt", "/old/lee_ann.md", True),
+        ("stock-monday.csv", "stock-tuesday.csv", True),
+        ("stock_2026-01-17.csv", "stock_2026-01-18.csv", True),
+        ("stock-20260117-0930.csv", "stock-20260118-0931.csv", True),
+        ("patient-17.csv", "2026/patient-17 (left).csv", True),
+        ("visit-2026-01-17.md", "visit-2026-01-18.md", False),
+        ("patient-17.md", "patient-18.md", False),
+        ("patient-17.csv", "patient-18.csv", False),
+        ("patient-2017.csv", "patient-2018.csv", False),
+        ("patient-17.csv", "2026-01-17/patient-18.csv", False),
+        ("ward-1-bed-2.csv", "ward-2-bed-1.csv", False),
+    ],
+)
+def test_a_name_keeps_its_numbers_and_only_a_table_may_change_its_date(old, new, is_rename):
+    assert keeps_words(old, [new], is_table=old.endswith(".csv")) == is_rename
+
+
+def test_erasing_a_numbered_table_leaves_the_next_one(space):
+    space.is_named = False
+    form = "id,text\n1,Pays cash\n2,Wants mail"
+    space.load("d/patient-17.csv", form)
+    shutil.copy("d/patient-17.csv", "d/patient-18.csv")
+    Path("d/patient-17.csv").unlink()
+    assert space.load("d", None, "--sync", "--yes")["refreshed"] == 0
+    space.client.call("subject_erase", term="patient-17", prefix=space.name)
+    assert [each["source"] for each in space.memories()] == ["patient-18.csv:2", "patient-18.csv:3"]

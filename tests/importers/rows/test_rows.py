@@ -45,7 +45,7 @@ def test_an_edited_row_replaces_its_own_record(space, column, options):
 def test_rows_without_an_identity_replace_nothing_until_a_key_is_named(space):
     space.load("a.csv", "part,version\nfan,1\npump,1\nbelt,1")
     write("a.csv", "part,version\nfan,1\nhose,1\nbelt,1")
-    assert [space.load("a.csv")["outdated"] for _ in range(2)] == [1, 1]
+    assert [space.load("a.csv", None, *x)["outdated"] for x in (["--keep-old"], [])] == [1, 1]
     done = space.load("a.csv", "part,version\nfan,2\nhose,1\nbelt,1", "--key", "part", "--sync")
     assert (done["imported"], done["updated"], done["removed"]) == (1, 1, 1)
     assert "part, version" in space.fail("import", "a.csv", "--key", "prat")
@@ -104,7 +104,10 @@ def test_tables_of_one_name_in_two_folders_are_two_sources(space):
 
 def test_a_link_whose_row_has_become_invalid_stays(space):
     space.load_links("a.csv", ["a,r,b,2020", "a,r,c"])
-    assert space.load_links("a.csv", ["a,r,b,soon", "a,r,c"], "--sync")["invalid"] == 1
+    assert (
+        space.load_links("a.csv", ["a,r,b,soon", "a,r,c"], "--sync", "--skip-invalid")["invalid"]
+        == 1
+    )
     assert space.objects() == ["b", "c"]
 
 
@@ -354,8 +357,8 @@ def test_a_prompt_gets_no_row_about_a_neighbouring_number(space):
 
 
 def test_a_dated_file_continues_the_one_that_left_its_folder(space):
-    write("monday/1.csv", table("1,a", "2,b", "3,c"))
-    write("tuesday/2.csv", table("1,a", "2,b", "3,C", "4,d"))
+    write("monday/2026-01-05.csv", table("1,a", "2,b", "3,c"))
+    write("tuesday/2026-01-06.csv", table("1,a", "2,b", "3,C", "4,d"))
     space.load("monday", None, "--source", "s")
     done = space.load("tuesday", None, "--source", "s", "--sync")
     assert (done["imported"], done["updated"], done["removed"]) == (2, 1, 0)

@@ -1,0 +1,262 @@
+"""Splits CSV and TSV into a header and rows, for memories and for links.
+
+Each delimiter is tried on the start of the file, and gives a header or none. Of those headers the
+first one counts, unless it is a title that happens to contain its delimiter. If several delimiters
+split that line, the one wins that gives the most rows the header's full width. A tie is refused.
+"""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from itertools import islice, takewhile
+from typing import Final, NamedTuple
+
+from hive.errors import ConfigError
+from hive.importers.model import Reading, Rules, TooLarge
+from hive.importers.text import lines_with_ends
+
+DELIMITERS: Final = "\t;,|"
+SAMPLE_LINE_COUNT: Final = 1_000
+SAMPLE_CHARACTERS: Final = 1_000_000
+"""A sample of wide rows ends after so many characters, once it has `_LINE_COUNT_MIN` lines."""
+COLUMN_COUNT_MAX: Final = 1_000_000
+QUOTE_HINT: Final = "put double quotes around a value that contains the delimiter or a line break"
+_LINE_COUNT_MIN: Final = 8
+_NO_DELIMITER: Final = "\x1f"
+_TSV_CELL: Final = r'(?: *+"(?![\t\r\n])(?:[^"]++|"")*+"|[^"\t\r\n]*+)'
+_QUOTED_TSV: Final = re.compile(rf"{_TSV_CELL}(?:[\t\r\n]{_TSV_CELL})*+")
+"""What a program writes that quotes: it never leaves a quotation mark elsewhere."""
+_YEAR: Final = re.compile(r"(?:1[5-9]|2[01])\d\d")
+_DIGITS: Final = re.compile(r"-?\d[\d.,]*")
+
+
+class Row(NamedTuple):
+    line: int
+    cells: list[str]
+    """Without the empty ones at the end."""
+    width: int
+    """The number of cells, with the empty ones."""
+    fault: ConfigError | None = None
+    """Set if the line has misplaced quotes."""
+
+
+NO_ROW: Final = Row(0, [], 0)
+HeaderFinder = Callable[[Sequence[Row]], Row | None]
+
+
+class Table(NamedTuple):
+    name: str
+    text: str
+    delimiter: str
+    is_quoted: bool = True
+    header: Row = NO_ROW
+    """Its line is 0 if the file has none."""
+
+    def rows(self) -> Iterator[Row]:
+        """All that are not empty, also the header and the titles above it."""
+        csv.field_size_limit(max(csv.field_size_limit(), len(self.text)))
+        reader = csv.reader(
+            self._lines(),
+            delimiter=self.delimiter,
+            quoting=csv.QUOTE_MINIMAL if self.is_quoted else csv.QUOTE_NONE,
+            skipinitialspace=True,
+            strict=True,
+        )
+        while True:
+            line = reader.line_num + 1
+            try:
+                cells = [cell.strip() for cell in next(reader)]
+            except StopIteration:
+                return
+            except csv.Error as error:
+                hint = f"{QUOTE_HINT}; pass `--no-quotes` if they are ordinary characters"
+                if reader.line_num > line:  # nothing shows where the next row starts
+                    message = f"{self.name}:{line}: invalid CSV ({error})"
+                    raise ConfigError(message, hint=hint) from None
+                yield Row(line, [], 0, ConfigError(f"invalid CSV ({error})", hint=hint))
+                continue
+            width = len(cells)
+            while cells and not cells[-1]:
+                cells.pop()
+            if cells:
+                yield Row(line, cells, width)
+
+    def _lines(self) -> Iterator[str]:
+        for number, line in enumerate(lines_with_ends(self.text), 1):
+            if len(line) >= COLUMN_COUNT_MAX and line.count(self.delimiter) >= COLUMN_COUNT_MAX:
+                message = f"{self.name}:{number} has more than {COLUMN_COUNT_MAX:,} columns"
+                raise TooLarge(message, hint="split the table")
+            yield line.rstrip("\r\n") + "\n"
+
+    def fault_of(self, row: Row) -> ConfigError | None:
+        count = self.header.width
+        if len(row.cells) <= count:
+            return row.fault
+        return ConfigError(
+            f"more than {count} columns, which the header has",
+            hint=f"name every column in the header; {QUOTE_HINT}",
+        )
+
+
+class _Candidate(NamedTuple):
+    table: Table
+    below: list[Row]
+
+    @property
+    def is_split(self) -> bool:
+        """Whether most rows have the delimiter, which prose in a single column does not."""
+        return 2 * sum(row.width > 1 for row in self.below) > len(self.below)
+
+    @property
+    def full_share(self) -> float:
+        """Of the rows that have the header's width. Empty last cells count, but may be surplus."""
+        header = self.table.header
+        full_count = sum(
+            row.width >= len(header.cells) and len(row.cells) <= header.width for row in self.below
+        )
+        return full_count / max(len(self.below), 1)
+
+    def is_title_of(self, other: _Candidate) -> bool:
+        return any(row.line == other.table.header.line and row.width <= 1 for row in self.below)
+
+
+def find_table(name: str, text: str, reading: Reading, find_header: HeaderFinder) -> Table | None:
+    """None if no delimiter gives a header."""
+    sample = _sample_of(text)
+    candidates = []
+    for delimiter in reading.delimiter or DELIMITERS:
+        is_quoted = _is_quoted(name, sample, delimiter, reading)
+        table = Table(name, sample, delimiter, is_quoted is not False)
+        rows = readable_rows(table) if reading.delimiter or delimiter in sample else []
+        columns = list(reading.columns or ())
+        header = Row(0, columns, len(columns)) if columns else find_header(rows)
+        if header and header.width > 1:
+            below = [row for row in rows if row.line > header.line]
+            found = _Candidate(table._replace(header=header), below)
+            if found.is_split or reading.delimiter or [header] == rows[:1]:
+                candidates.append(found)
+    if not candidates:
+        return None
+    table = _best(candidates, reading)
+    is_quoted = _is_quoted(name, text, table.delimiter, reading)
+    if is_quoted is None and reading.rules is Rules.CURRENT:
+        raise ConfigError(
+            f"{name}:{_first_joined_line(table._replace(text=text))}: quotation marks may join "
+            "several lines into one row, but each of those lines is also a whole row",
+            hint="pass `--quotes` to join them, or `--no-quotes` to keep the marks as text",
+        )
+    return table._replace(text=text, is_quoted=is_quoted is not False)
+
+
+def single_column(name: str, text: str, reading: Reading) -> Table:
+    table = Table(name, text, reading.delimiter or _NO_DELIMITER, reading.quotes is not False)
+    if reading.quotes is None:  # with one column, a line is also a row of a TSV
+        table = table._replace(is_quoted=_is_quoted(name, text, "\t", reading) is not False)
+    if reading.columns:
+        return table._replace(header=Row(0, list(reading.columns), len(reading.columns)))
+    return table._replace(header=next((row for row in table.rows() if row.cells), NO_ROW))
+
+
+def _best(candidates: Sequence[_Candidate], reading: Reading) -> Table:
+    headed = [one for one in candidates if not any(map(one.is_title_of, candidates))]
+    line = min(one.table.header.line for one in headed)
+    first = [one for one in headed if one.table.header.line == line]
+    full_share = max(one.full_share for one in first)
+    best, *tied = (one.table for one in first if one.full_share == full_share)
+    is_named_tsv = best.delimiter == "\t" and best.name.lower().endswith(".tsv")
+    if tied and not is_named_tsv and reading.rules is Rules.CURRENT:
+        delimiters = " and ".join(shown(table.delimiter) for table in (best, *tied))
+        raise ConfigError(
+            f"{best.name}:{line or 1}: the delimiters {delimiters} fit the rows equally well",
+            hint=f"name the right one, as in `--delimiter {shown(best.delimiter)}`",
+        )
+    return best
+
+
+def shown(delimiter: str) -> str:
+    """As the user types it."""
+    return "tab" if delimiter == "\t" else f"'{delimiter}'"
+
+
+def _sample_of(text: str) -> str:
+    end = 0
+    for count, line in enumerate(islice(lines_with_ends(text), SAMPLE_LINE_COUNT)):
+        if end > SAMPLE_CHARACTERS and count >= _LINE_COUNT_MIN:
+            break
+        end += len(line)
+    return text[:end]
+
+
+def readable_rows(table: Table) -> list[Row]:
+    """The rows before an unclosed quote, which a wrong delimiter or a cut sample also causes."""
+    rows: list[Row] = []
+    try:
+        rows.extend(table.rows())
+    except TooLarge:
+        raise
+    except ConfigError:
+        return rows
+    return rows
+
+
+def _is_quoted(name: str, text: str, delimiter: str, reading: Reading) -> bool | None:
+    """Only a TSV may lack quoting. None if both readings are regular, and their rows differ."""
+    if reading.quotes is not None or delimiter != "\t" or '"' not in text:
+        return reading.quotes is not False
+    table = Table(name, text, delimiter)
+    end = len(text)
+    quoted: Counter[int] = Counter()
+    with suppress(ConfigError):
+        line = 0
+        for row in takewhile(lambda row: not row.fault, table.rows()):
+            quoted[row.width] += 1
+            line = row.line
+    is_well_formed = bool(_QUOTED_TSV.fullmatch(text))
+    if not is_well_formed:  # compare only the lines that both readings reach
+        end = line
+    lines = takewhile(lambda row: row.line <= end, table._replace(is_quoted=False).rows())
+    plain = Counter(row.width for row in lines)
+    if _irregular_count(quoted) != _irregular_count(plain):
+        return _irregular_count(quoted) < _irregular_count(plain)
+    return None if is_well_formed and quoted != plain else is_well_formed
+
+
+def _irregular_count(widths: Counter[int]) -> int:
+    return widths.total() - max(widths.values(), default=0)
+
+
+def _first_joined_line(table: Table) -> int:
+    return next((row.line for row in table.rows() if "\n" in "".join(row.cells)), 1)
+
+
+def likely_header(rows: Sequence[Row]) -> Row | None:
+    """The first row that is as wide as most. Narrower rows above it are titles."""
+    split = [row for row in rows if row.width > 1]
+    if not split:
+        return None
+    ((width, _),) = Counter(row.width for row in split).most_common(1)
+    counts = Counter(len(row.cells) for row in split if len(row.cells) > 1)
+    count = counts.most_common(1)[0][0] if counts else 1
+    wide = (at for at, row in enumerate(rows) if row.width >= width and len(row.cells) >= count)
+    at = next(wide, rows.index(split[0]))
+    row = rows[at]
+    above = rows[at - 1] if at and rows[at - 1].line == row.line - 1 else NO_ROW
+    if len(above.cells) >= len(row.cells):  # only the records end with a delimiter
+        return above
+    values = _values_in(row, rows[min(at + 1, len(rows) - 1)])
+    if values and (sum(map(bool, above.cells)) > 1 or (above.cells and values == len(row.cells))):
+        return above  # it lacks names, and this row is a record
+    return row
+
+
+def _values_in(row: Row, below: Row) -> int:
+    """How many cells have digits in the same pattern as the cell below. Years can name columns."""
+    return sum(
+        bool(_DIGITS.match(cell)) and _DIGITS.sub("0", cell) == _DIGITS.sub("0", lower)
+        for cell, lower in zip(row.cells, below.cells, strict=False)
+        if not _YEAR.fullmatch(cell)
+    )

@@ -1,0 +1,77 @@
+"""Lets the records of a source follow their rows when its file is read in another way.
+
+For example, `--text` or a new release changes what an unchanged row is stored as. The file is then
+read in both ways, and rows on the same line are the same record. A current memory gets a new
+version. If it was erased, has expired or was changed in hive, only the history learns the row's new
+content, so that the row stays out or keeps that change.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+
+from hive.importers.model import Document
+from hive.importers.rows.change import Change
+from hive.importers.rows.history import History
+from hive.importers.rows.identities import text_rows
+from hive.importers.rows.planning import NO_MARK, Action, Event, Record, Row, State
+from hive.importers.rows.sketches import sketch_of
+
+
+def follow_rows(history: History, change: Change, previous: Document, *, may_update: bool) -> None:
+    records: dict[str, list[Record]] = defaultdict(list)
+    for record in history.records(change.source.id):
+        if record.state not in (State.ENDED, State.RELEASED):
+            records[record.last.content].append(record)
+    id_counts = Counter(identity for identity, _ in {row[:2] for row in change.rows})
+    taken = set(records)
+    moved: set[str] = set()
+    events = []
+    for old, row in _pairs(previous, change):
+        if row.content in taken:
+            continue
+        taken.add(row.content)
+        for record in records.get(old.content, ()):
+            is_first = old.content not in moved and old.content not in change.contents
+            if record.state is not State.CURRENT:
+                event = _as_row(record, row)
+                events.append(event if is_first else event._replace(record=""))
+            elif not is_first:
+                continue
+            elif may_update and id_counts[row.identity] == 1 and _is_as_imported(history, record):
+                if record.last.identity != row.identity:  # the plan then finds an edit
+                    events.append(record.last._replace(identity=row.identity))
+            else:
+                events.append(_as_row(record, row))
+        moved.add(old.content)
+    history.note(change.source.id, change.document.name, events)
+
+
+def _is_as_imported(history: History, record: Record) -> bool:
+    return record.last.action != Action.BORROWED and not history.is_changed_in_hive(record)
+
+
+def _as_row(record: Record, row: Row) -> Event:
+    mark = NO_MARK if record.last.erasure_mark == NO_MARK else row.erasure_mark
+    digests = {"identity": row.identity, "content": row.content, "erasure_mark": mark}
+    return record.last._replace(**digests, sketch=sketch_of(row))
+
+
+def _pairs(previous: Document, change: Change) -> Iterator[tuple[Row, Row]]:
+    """Each row with the one that its line was. Quotes may have joined several lines into that."""
+    new = _by_line(change.document, change.rows)
+    for line, old in _by_line(previous, text_rows(previous, ())[0]).items():
+        cells = (old[0].cells or {}).values() if previous.header else ()
+        line_count = 1 + sum(str(cell).count("\n") for cell in cells)
+        rows = (row for at in range(line, line + line_count) for row in new.get(at, ()))
+        for at, row in enumerate(rows):
+            yield old[min(at, len(old) - 1)], row
+
+
+def _by_line(document: Document, rows: Sequence[Row]) -> dict[int, list[Row]]:
+    lines = defaultdict(list)
+    for record in document.records:
+        for at in record.positions:
+            lines[int(record.place.rpartition(":")[2])].append(rows[at])
+    return lines

@@ -1,0 +1,67 @@
+import pytest
+
+from hive.errors import ConfigError
+from hive.graph.model import format_time
+from hive.importers.dates import AmbiguousDate, DateReader
+
+
+def read(text, file="", order=None):
+    return format_time(DateReader(file, order).period(text, "date").start_ms)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        *(
+            "1/15/26",
+            "15/1/2026",
+            "15-01-2026",
+            "15.01.26",
+            "15. 1. 2026",
+            "2026.01.15",
+            "2026/1/15",
+        ),
+        *(
+            "15-Jan-2026",
+            "15-Jan-26",
+            "15JAN2026",
+            "2026年1月15日",
+            "2026년 1월 15일",
+            "2026 Jan 15",
+        ),
+        *("@January 15, 2026", "Thursday, January 15th, 2026", "Jan. 15 2026", "15. Januar 2026"),
+        *("15 de enero de 2026", "1/15/2026 12:00 AM", "2026/01/15 1:00:00 AM GMT+1"),
+        *("Thu, 15 Jan 2026 05:30:00 +0530", "January 14, 2026 7:00 PM (EST)"),
+    ],
+)
+def test_a_date_that_can_mean_only_one_day(text):
+    assert read(text) == "2026-01-15T00:00:00Z"
+
+
+@pytest.mark.parametrize(
+    "text", ["15-17 Jan 2026", "Jan 15", "30/02/2026", "15 Jui 2026", "1/15/26 9:00 IST", "1.2.3"]
+)
+def test_no_date_is_made_up(text):
+    with pytest.raises(ConfigError, match="not a valid time"):
+        read(text)
+
+
+@pytest.mark.parametrize("text", ["01/02/2024", "1/2/24", "01-02-2024 10:30"])
+def test_other_dates_or_the_user_settle_the_order(text):
+    assert read(text, "13/02/2024")[:10] == read(text, order="dmy")[:10] == "2024-02-01"
+    assert read(text, "2/13/24")[:10] == read(text, order="mdy")[:10] == "2024-01-02"
+    for file in ("", "2024-02-13 1.13.10", "13/02/2024 02/13/2024"):
+        with pytest.raises(AmbiguousDate) as refused:
+            read(text, file)
+        assert "--date-order" in refused.value.hint
+
+
+@pytest.mark.parametrize(
+    ("name", "content"),
+    [("a.csv", "text,date\na,01/02/2024"), ("a.json", [{"text": "a", "date": "01/02/2024"}])],
+)
+def test_a_record_with_an_ambiguous_date_is_refused(parsed, name, content):
+    with pytest.raises(ConfigError, match=rf"{name}:\d: date '01/02/2024' is ambiguous"):
+        parsed(name, content)
+    (item,) = parsed(name, content, date_order="dmy").items
+    assert format_time(item.created_at_ms) == "2024-02-01T00:00:00Z"
