@@ -22,7 +22,6 @@ HARMLESS: dict[str, str] = {
     "cli/memory/import_job.py:--skip-invalid/--all-or-nothing": ROWS,
     "cli/memory/import_job.py:skip_invalid": ROWS,
     "hive/importers/model.py:skips_invalid": ROWS,
-    "hive/importers/rows/renames.py:skips_dates": ROWS,
     "cli/common/guesses.py:--skip": "not an option: it gets the hint `--offset`",
     "hive/api/graph/links.py:skipped": "part of a result, not a setting",
     "hive/api/calls/results.py:skipped": "part of a result, not a setting",

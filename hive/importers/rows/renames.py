@@ -51,5 +51,5 @@ def keeps_words(old_name: str, new_paths: Sequence[str], *, is_table: bool) -> b
     return any(all(number in remaining for number in numbers) for remaining in map(iter, new))
 
 
-def _words(path: str, skips_dates: bool) -> list[str]:
-    return _WORD.findall(_DATE.sub(" ", path.casefold()) if skips_dates else path.casefold())
+def _words(path: str, without_date: bool) -> list[str]:
+    return _WORD.findall(_DATE.sub(" ", path.casefold()) if without_date else path.casefold())
