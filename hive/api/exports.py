@@ -26,8 +26,8 @@ from hive.memory.proofs.bundle import (
     write_bundle,
 )
 from hive.node.concurrency.pacing import paced_map
-from hive.node.erasure.erased_scopes import has_content
 from hive.node.node import Node
+from hive.node.presentation.erased_scopes import has_content
 from hive.node.presentation.views import View, is_damaged, log_of
 from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId

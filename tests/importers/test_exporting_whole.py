@@ -26,7 +26,7 @@ def remember(space, text, **fields):
 
 def export(space):
     Path("all.jsonl").unlink(missing_ok=True)
-    run(space.home, "export", "-n", space.name, "-o", "all.jsonl")
+    run(space.home, "export", "-n", space.name, "--no-children", "-o", "all.jsonl")
 
 
 def fields_of(space):

@@ -35,8 +35,8 @@ from hive.memory.proofs.bundle import (
 )
 from hive.memory.reissue import first_signed_ms, origins_of
 from hive.node.concurrency.pacing import paced_map
-from hive.node.erasure.erased_scopes import shown_name
 from hive.node.home import NODE
+from hive.node.presentation.erased_scopes import shown_name
 from hive.node.trust import signing
 from hive.policy.table import overlaps
 from hive.protocol.ports import StoreReader

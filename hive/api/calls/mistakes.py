@@ -8,7 +8,7 @@ from typing import Any, Final
 from hive.api.calls.call import Call
 from hive.api.calls.spelling import likely_namespace
 from hive.memory.namespaces import is_namespace
-from hive.node.erasure.erased_scopes import shown_name
+from hive.node.presentation.erased_scopes import shown_name
 from hive.trust.records import OrgRecord
 
 SEARCHED_COUNT_MAX: Final = 256

@@ -24,8 +24,8 @@ from hive.api.relocated import all_copies
 from hive.errors import CustodyUnavailable, StateError
 from hive.memory.deltas.log import State
 from hive.node.concurrency.waiting import until
-from hive.node.erasure.erased_scopes import shown_name
 from hive.node.erasure.eraser import SWEEP_S_MAX
+from hive.node.presentation.erased_scopes import shown_name
 from hive.node.presentation.views import View
 from hive.protocol.erasure.receipts import erasable
 from hive.wire.ids import DeltaId

@@ -24,7 +24,7 @@ from hive.memory.deltas.forget_marks import ending
 from hive.memory.deltas.log import Held
 from hive.memory.erasure.subject_requests import reference_to
 from hive.node.concurrency.pacing import paced_map
-from hive.node.erasure.erased_scopes import shown_name
+from hive.node.presentation.erased_scopes import shown_name
 from hive.policy.decisions import APPROVAL
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.trust.identity.departures import departures

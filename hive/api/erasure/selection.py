@@ -41,9 +41,9 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.erasure.terms import Term, text_in
 from hive.node.approvals.pending_writes import written_by
 from hive.node.concurrency.pacing import paced_map
-from hive.node.erasure.erased_scopes import shown_name
 from hive.node.erasure.split_items import is_part, item_of
 from hive.node.presentation import views
+from hive.node.presentation.erased_scopes import shown_name
 from hive.node.runtime.followers.graph_indexer import need_of
 from hive.policy.actions import Action
 from hive.store.lmdb.erasure.body_scan import scan_bodies

@@ -11,9 +11,9 @@ from hive.memory.deltas.log import Held
 from hive.memory.deltas.receipt import stored_receipt
 from hive.memory.proofs.fork import ForkProof
 from hive.memory.stored_text import plain, stored
-from hive.node.erasure.erased_scopes import has_content, shown_name
 from hive.node.facades.retention import Retention
 from hive.node.presentation import views
+from hive.node.presentation.erased_scopes import has_content, shown_name
 from hive.node.presentation.memory_cache import DecodedMemory
 from hive.node.presentation.views import View
 from hive.protocol.core import Core
