@@ -15,7 +15,6 @@ from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.parts import is_adapter_namespace
 from hive.memory.projects import CONVERSATIONS, Project, has_own_records
 from hive.memory.scopes import RESERVED_IDS, segment_of
-from hive.memory.sharing import Role
 from hive.node.config import NodeConfig
 from hive.node.memories.admission import IMPLICIT, Naming
 from hive.node.node import Node
@@ -139,7 +138,7 @@ def present_name(call: Call, name: str) -> str:
     if len(layouts) != 1 or is_adapter_namespace(name):
         return ""
     (layout,) = layouts
-    if layout.role_of(name) is not Role.EARLIER or layout.is_joint(name):
+    if layout.root_of(name) not in layout.earlier or layout.is_joint(name):
         return ""
     present = layout.in_home(name)
     return present if is_namespace(present) and not covers_namespace(name, present) else ""

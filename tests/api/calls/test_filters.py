@@ -94,11 +94,3 @@ def test_a_forget_erases_exactly_what_a_list_shows_or_is_refused(served, draw):
         assert before - after == shown, wanted
         before = after
     assert min(outcomes[name] for name in ("refused", "some", "none")) >= 3, outcomes
-
-
-def test_the_same_day_in_since_and_until_means_all_of_it_in_a_forget_too(served):
-    hive, place = served.operator, {"namespace": "home/one-day"}
-    hive.remember("noon", created_at_ms="2026-05-17T12:00Z", **place)
-    hive.remember("next day", created_at_ms="2026-05-18", **place)
-    hive.forget_matching(since="2026-05-17", until="2026-05-17", **place)
-    assert texts(hive, **place) == {"next day"}

@@ -42,7 +42,7 @@ def test_a_former_private_name_reads_the_current_memories(in_world):
         assert await ann.texts(private) == [expected[0], "Only here"]
         await bob.store("From bob")
         await world.settle()
-        await ann.call("forget_matching", namespace=shared)
+        await ann.call("forget_matching", namespace=shared, links=True)
         await ann.call("forget_matching", **old)
         assert await ann.texts(private) == ["From bob"]
 

@@ -84,7 +84,7 @@ def test_dates_in_a_query_are_reported_and_relative_ones_are_based_on_as_of(hive
     assert read["since_ms"] == ms("2024-02-29")
 
 
-def test_until_includes_the_whole_named_day_for_reads_but_not_for_forgets(hive, space):
+def test_the_same_period_in_since_and_until_means_all_of_it(hive, space):
     times = ("2023-05-19T23:59:59", "2023-05-20T00:00:00", "2023-05-20T23:59:59", "2023-06-01")
     hive.remember_many([{"text": x, "created_at_ms": ms(x)} for x in times], namespace=space)
 
@@ -95,7 +95,8 @@ def test_until_includes_the_whole_named_day_for_reads_but_not_for_forgets(hive, 
     assert listed(on="2023-05-20") == listed(**day) == list(times[1:3])
     assert listed(on="2023-05") == listed(since="2023-05", until="2023-05") == list(times[:3])
     assert listed(on="2023", until="2023-05-20") == list(times[:2])
-    assert texts(hive.forget_matching(prefix=space, dry_run=True, **day)["targets"]) == [times[1]]
+    plan = hive.forget_matching(prefix=space, dry_run=True, **day)
+    assert sorted(texts(plan["targets"])) == list(times[1:3])
     assert len(hive.forget_matching(prefix=space, dry_run=True, on="2023-05-20")["targets"]) == 2
     for wrong in ("", "soon", "2023-02-30"):
         with pytest.raises(ConfigError, match="not a day, month or year" if wrong else "is empty"):
