@@ -87,7 +87,7 @@ def test_a_key_that_is_in_use_keeps_its_value(origin, space):
     space.client.remember("second", key="gate", namespace=f"{origin.name}/annex")
     rows = []
     for name in (origin.name, f"{origin.name}/annex"):
-        run(space.home, "export", "-n", name, "-o", file := f"{len(rows)}.jsonl")
+        run(space.home, "export", "-n", name, "--no-children", "-o", file := f"{len(rows)}.jsonl")
         rows.append(Path(file).read_text())
     remember(space, "new", key="door")
     report = space.load("all.jsonl", "".join(rows))

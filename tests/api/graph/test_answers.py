@@ -57,7 +57,7 @@ def test_every_interface_forgets_links_only_when_told_to(served, run):  # noqa: 
     wanted = {"prefix": "home/bad", "since": "2020-01-01"}
     command = "forget -n home/bad --since 2020-01-01 --yes"
     for forget in (
-        lambda links: run(command + " --links" * links),
+        lambda links: run(command + (" --links" if links else " --no-links")),
         lambda links: served.operator.forget_matching(**wanted, links=links),
         lambda links: served.http.post(
             "/v1/forget_matching", json=wanted | {"links": links}
@@ -69,7 +69,7 @@ def test_every_interface_forgets_links_only_when_told_to(served, run):  # noqa: 
         assert "needs a filter" in run("forget --links --yes", exit_code=2)
         kept = forget(False)
         assert (kept["targets"], [entry["id"] for entry in kept["left"]]) == ([], ids)
-        assert "repeat it with" in str(kept["warnings"])
+        assert "links=false" in host.error("forget", since="2020-01-01")
         assert [entry["id"] for entry in forget(True)["targets"]] == ids
         assert not served.operator.kg_links(prefix="home/bad")["links"]
 

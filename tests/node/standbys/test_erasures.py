@@ -122,7 +122,7 @@ def test_a_row_that_an_offline_standby_edited_is_erased(tmp_path, edit):
     with_standby(scenario)
 
 
-def test_another_text_that_an_agent_wrote_meanwhile_stays(tmp_path):
+def test_another_text_that_an_agent_wrote_meanwhile_goes_too(tmp_path):
     async def scenario(world):
         await sync(world, FIRST, tmp_path)
         await world.settle()
@@ -132,7 +132,7 @@ def test_another_text_that_an_agent_wrote_meanwhile_stays(tmp_path):
         await erase(world)
         await world.settle()
         await world.advance(10)
-        assert await versions(world, FIRST, "room is free")
+        assert not await versions(world, FIRST, "room is free")
 
     with_standby(scenario)
 
