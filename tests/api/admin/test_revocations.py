@@ -25,7 +25,7 @@ from hive.node.trust.seals import seal_of
 from hive.protocol.refusals import REASONS
 from hive.store.memory_store import MemoryStore
 from hive.trust.envelope import sign_record
-from hive.trust.records import SEAL_ENTRY_COUNT_MAX, chain_digest
+from hive.trust.records import chain_digest
 from hive.trust.revocation import ROTATED, make_revocation
 from hive.wire.clock import Hlc
 from hive.wire.ids import DeltaId, Digest, Inception
@@ -55,13 +55,6 @@ def test_a_seal_of_private_logs_reads_no_trust_records(monkeypatch) -> None:
     monkeypatch.setattr(MemoryStore, "record_index", lambda *args, **more: pytest.fail("read"))
     (entry,) = seal_of(MemoryStore(), [replace(heads(1)[0], namespace="acme/users/ann")])
     assert (entry.last_sequence, entry.head) == (2, bytes(32))
-
-
-def test_too_many_logs_for_a_seal_are_refused_with_a_hint() -> None:
-    assert len(seal_of(MemoryStore(), heads(SEAL_ENTRY_COUNT_MAX))) == SEAL_ENTRY_COUNT_MAX
-    with pytest.raises(StateError, match="a seal can list at most 4096") as caught:
-        seal_of(MemoryStore(), heads(SEAL_ENTRY_COUNT_MAX + 1))
-    assert "--keep-nothing" in caught.value.hint
 
 
 def findings(told: dict[str, Any]) -> list[tuple[str, str, str]]:

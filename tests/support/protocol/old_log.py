@@ -11,8 +11,16 @@ import pytest
 from hive.protocol.certified_log.anchors import index
 from hive.protocol.certified_log.upgrades import Upgrades
 from hive.protocol.consensus import service
+from hive.protocol.consensus.final_past import anchoring
 from hive.protocol.consensus.final_past.anchoring import Anchoring
+from hive.protocol.consensus.final_past.finality import Finality
 from hive.wire.clock import MILLISECOND_US
+from hive.wire.codec import INTEGER_MAX
+
+
+class OldFinality(Finality):
+    def covered(self, head):
+        return super().covered(head) if self._roots.is_enabled else self.anchored(head, INTEGER_MAX)
 
 
 class OldAnchoring(Anchoring):
@@ -69,6 +77,7 @@ class OldAnchoring(Anchoring):
 
 def keep_old_formats(monkeypatch):
     monkeypatch.setattr(Upgrades, "poll", lambda self, now: None)
+    monkeypatch.setattr(anchoring, "Finality", OldFinality)
     monkeypatch.setattr(service, "Anchoring", OldAnchoring)
 
 

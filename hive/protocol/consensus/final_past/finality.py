@@ -52,7 +52,6 @@ from hive.trust.revocation import COMPROMISED
 from hive.trust.verdicts import Sealed, Undecided
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import hlc_wall_ms
-from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import DeltaId, Digest, RecordId
 
 WANTED_COUNT_MAX: Final = 256
@@ -159,8 +158,6 @@ class Finality:
         node that has departed.
         """
         roots, own = self._roots, self._core.own.inception
-        if not roots.is_enabled:
-            return self.anchored(head, INTEGER_MAX)
         path = path_of(self._core.federation, head.namespace)
         anchors = [
             (listing.log, span.head)
