@@ -115,3 +115,15 @@ def test_prefixes_and_offsets_fetch_no_other_items(link, items):
     assert list(items.key_prefixes("", "..", 2)) == ["0.x..", "1.x..", "2.x.."]
     assert [each["key"][-1] for each in items.list(offset=25, count=2)] == list("43210")
     assert link.memory_count == 5
+
+
+@pytest.mark.integration
+def test_a_deletion_that_needs_approval_is_requested(served):
+    hive = served.operator
+    items = Collection(hive, "openai.session", "home/held-items", None)
+    items.put([{"key": key, "text": key} for key in ("a/1", "b/1", "b/2")])
+    policy = 'namespace = "home/held-items"\n[approval]\napprovers = ["home"]\nactions = ["forget"]'
+    hive.policy_propose(source=policy, approve=True, wait_s=60)
+    for delete in (lambda: items.forget_all("a/"), lambda: items.put([], deleted=["b/1", "b/2"])):
+        with pytest.raises(Refused, match="pending action"):
+            delete()
