@@ -167,7 +167,7 @@ def changes(session: Session, **options: Any) -> None:
     if options["query"] or options["where"] or options["key_prefix"]:
         text = "\n".join(map(event_line, page["changes"]))
     else:
-        text = log_table({"entries": page["changes"], "forks": []})
+        text = log_table({"entries": page["changes"], "forks": [], "healed_forks": []})
     _emit_page(session, page, text, "No changes.")
     say_reach(session, page)
 
