@@ -14,8 +14,8 @@ from tests.support.custody.key_stores import require
 
 # Maps whose keys depend on what the network happened to do before the command ran.
 DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram_drops.")
-# The recording has a warning that a log gives only in its first seconds, until its first anchor.
-TRANSIENT = "governance status --home ruled: .warnings[]"
+# A result has this key only while there is something to warn of. The schemas promise its type.
+WARNINGS = ".warnings"
 SLOW = [pytest.mark.slow]
 RELEASE = [pytest.mark.slow, pytest.mark.release]
 EXAMPLES = {
@@ -52,7 +52,7 @@ def test_commands_routes_and_tools_return_the_released_json_keys(first, tmp_path
         f"{line}: {key}"
         for line, output in walkthrough.run(walkthrough.SESSIONS[first]).items()
         for key in sorted(set(promised("json_keys")[line]) - walkthrough.keys(output))
-        if not key.startswith(DYNAMIC) and not f"{line}: {key}".startswith(TRANSIENT)
+        if not key.startswith((*DYNAMIC, WARNINGS))
     ]
     assert not missing, "\n".join(missing)
 
