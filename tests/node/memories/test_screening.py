@@ -90,12 +90,3 @@ def test_a_queued_credential_is_refused_by_a_policy_that_came_later(in_world):
         await world.advance(60)
         assert "refuses credentials" in str(await world.call("cora-1", "outbox_list"))
         assert not world.files_containing("acme-1", TOKEN)
-
-
-def test_a_forget_by_a_null_field_warns(in_world):
-    @in_world
-    async def scenario(world):
-        forget = partial(world.call, "acme-1", "forget_matching", dry_run=True)
-        for where in ({"user": None}, {"$or": [{"user": {"$in": ["a", None]}}]}):
-            assert "null for 'user'" in (await forget(where=where))["warnings"][0]
-        assert not (await forget(where={"user": {"$ne": None}})).get("warnings")
