@@ -4,12 +4,13 @@ Case, accents and compatibility forms are folded, and each word gets the stem fo
 English, Russian, Greek, Arabic or Tamil. So a word has the same term in every text. Two kinds of
 extra term cover what splitting at spaces and punctuation loses:
 
-- Identifiers keep their punctuation and order: `2.4.1`, `YARD-4721`, `C++`, `max_size`.
+- Identifiers keep their punctuation and order: `2.4.1`, `YARD-4721`, `C++`, `max_size`, `A+`, `-9`.
 - Scripts without spaces between words are indexed as overlapping character pairs.
 
 A text in another Latin-script language also has *variants*: its stems in that language, hashed with
 the language's code. A query word matches its term or its variant in any language. The language of
 a short query therefore need not be known, and a wrong guess about a text never loses a match.
+The parts of a joined name, such as `refreshAccessToken` or `python3.11`, are variants too.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ from hive.search.text.languages import (
     split_elisions,
 )
 
-ANALYSER_VERSION: Final = f"terms 7.6, {vars(tantivy)['__version__'].partition(',')[0]}"
+ANALYSER_VERSION: Final = f"terms 7.7, {vars(tantivy)['__version__'].partition(',')[0]}"
 """Saved with an index, which is rebuilt when it differs. tantivy supplies the stemmer."""
 SHORT_HASH_LENGTHS: Final = range(7, 13)
 """A long hexadecimal id is also found by its abbreviations of these lengths."""
@@ -63,6 +64,8 @@ KEYWORD_COUNT_MAX: Final = 4
 IDENTIFIER_COUNT_MAX: Final = 256
 PATH_SEGMENT_COUNT_MAX: Final = 8
 TERM_BYTES_MAX: Final = 1_024
+JOINED_LENGTH_MAX: Final = 64
+"""A longer word is encoded data rather than a name, and is not split."""
 TRUNCATED_LETTERS: Final = 5
 UNACCENTED_PERCENT: Final = 3
 """The weight of a Vietnamese syllable without its accents, which many other syllables share."""
@@ -104,6 +107,16 @@ _NUMBER_PREFIX: Final = re.compile(r"v(?<!\wv)(?=\d+\.\d)|t(?<=-\d\dt)(?=\d\d:)"
 _JOINED_PAIR: Final = re.compile(r"(?<![^\W_])([^\W_]++)([-._@/:])(?=([^\W_]+))")
 _NUMBER_SEQUENCE: Final = re.compile(r"(?<!\d)\d++([-.:/])\d++(?:\1\d++)+")
 _SYMBOL_SUFFIX: Final = re.compile(r"\b[a-z]++(?:\+\+|#(?!\w))")
+# A sign or option such as -9 or --force, or a grade such as A+ or B-. Not the hyphen of "long- or".
+_SIGNED: Final = re.compile(
+    r"(?<![^\s(\[`'\"=:,|*])(?:[-+]\d++(?:\.\d++)?|--?[a-z][a-z0-9]*+)"
+    r"|(?<![\w+-])(?:[a-z0-9]++\+|[a-z]{1,2}-)(?![\w+-])"
+)
+_JOINT: Final = re.compile(
+    r"(?<=[a-z\d])(?=[A-Z][A-Za-z])|(?<=[A-Z])(?=[A-Z][a-z]{2})|(?<=[A-Za-z]{2})(?=\d)"
+)
+"""Where the parts of `refreshToken`, `HTTPServer` and `python3` meet."""
+_HEXADECIMAL: Final = re.compile(r"[0-9a-f]{4,}|[0-9A-F]{4,}")
 _WORD: Final = re.compile(r"[^\W_]+")
 _SHORT_WORD: Final = re.compile(r"\b[a-z]{1,2}\b")
 _REPLY_WORDS: Final = frozenset({"not", "never", "yes", "please", "thanks", "ok", "go", "up"})
@@ -197,13 +210,14 @@ def terms(text: str) -> NDArray[np.uint32]:
 
 
 def variant_terms(text: str) -> list[int]:
-    """A text's language, its variants, and `128GB` for `128 GB` and the reverse."""
+    """A text's language, its variants, parts of names, and `128GB` for `128 GB` and the reverse."""
     quantities = [
         number + unit if space else f"{number} {unit}"
         for number, space, unit in _QUANTITY.findall(text)
         if unit not in STOP_WORDS
     ]
     found = stem_terms(" ".join(quantities)) if quantities else []
+    found += _name_parts(text)
     language = detect(text)
     if language.code != ENGLISH:
         found.append(NOT_ENGLISH_TERM)
@@ -353,6 +367,25 @@ def without_plain_words(text: str) -> str:
     return " ".join([word for word in others if not word.strip(".,;:!?()'\"").isalpha()])
 
 
+def _name_parts(text: str) -> list[int]:
+    """The terms that a text gains if its joined names are written apart, as `go 1.22.3`."""
+    words = [
+        word
+        for word in text.split()
+        if not (word.isalpha() and (word.islower() or word.istitle())) and _JOINT.search(word)
+    ]
+    if not words:
+        return []
+    joined = " ".join(words)
+    gained = set(terms(_WORD.sub(_apart, joined)).tolist()).difference(terms(joined).tolist())
+    return sorted(gained)
+
+
+def _apart(word: re.Match[str]) -> str:
+    is_data = len(word[0]) > JOINED_LENGTH_MAX or _HEXADECIMAL.fullmatch(word[0])
+    return word[0] if is_data else _JOINT.sub(" ", word[0])
+
+
 def _query_terms(text: str, count_max: int) -> QueryTerms:
     spaced, runs = _split_scripts(text)
     stems = _stems(spaced)
@@ -495,6 +528,7 @@ def _identifiers(text: str) -> Iterator[str]:
             yield left + joint + right
     yield from (match[0] for match in _NUMBER_SEQUENCE.finditer(text))
     yield from _SYMBOL_SUFFIX.findall(text)
+    yield from _SIGNED.findall(text)
 
 
 def _bigrams(runs: Iterable[str]) -> Iterator[str]:
