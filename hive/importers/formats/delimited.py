@@ -121,7 +121,12 @@ class _Candidate(NamedTuple):
         return full_count / max(len(self.below), 1)
 
     def is_title_of(self, other: _Candidate) -> bool:
-        return any(row.line == other.table.header.line and row.width <= 1 for row in self.below)
+        """Whether the other header lies below, and is not a row of this table."""
+        line = other.table.header.line
+        follows_gap = bool(self.below) and self.table.header.line + 1 < self.below[0].line == line
+        if follows_gap and other.full_share > self.full_share:
+            return True
+        return any(row.line == line and row.width <= 1 for row in self.below)
 
 
 def find_table(name: str, text: str, reading: Reading, find_header: HeaderFinder) -> Table | None:

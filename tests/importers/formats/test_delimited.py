@@ -38,6 +38,8 @@ def cells(document):
         ("name,skills,remark\nAnn,py;sql\nBo,go;c\nCy\n", 1, "Ann py;sql/Bo go;c/Cy"),
         ("name\tcity\tremark\nLi, A\tLinz\t\nXu, B\tGraz\t\n", 1, "Li, A Linz/Xu, B Graz"),
         ("Bericht, 2024\nTeil;Preis\nA;12,50\nB;3,20\n", 2, "A 12,50/B 3,20"),
+        ("Bericht, Mai\n\nTeil;Preis, EUR\nA;12,50\nB;3\n", 3, "A 12,50/B 3"),
+        ("name,skills\n\nAnn,py;sql\nBo,go;c\n", 1, "Ann py;sql/Bo go;c"),
         ("Sales, by year\nland,2019,2020\nAT,1999,2\n", 2, "AT 1999 2"),
         ("Sales,March,\nland,city,sum\nAT,Linz,2\n", 2, "AT Linz 2"),
         ("Sales,,\n,,\nland,city,sum\nAT,Linz,2\n", 3, "AT Linz 2"),
