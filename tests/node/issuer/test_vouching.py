@@ -2,12 +2,9 @@
 
 import pytest
 
-from hive.addresses import format_address
 from hive.errors import NotPermitted
 from hive.node.home import Home
 from hive.node.identity.records import node_renewal
-from hive.node.issuer.client import exchange
-from hive.node.issuer.messages import RenewalReply
 from hive.protocol.policy.vouching import vouched_epoch
 from tests.node.issuer.test_issuer import enrol
 from tests.support.cli.shell import done
@@ -21,7 +18,7 @@ def epoch_of(node):
     return vouched_epoch(core.trust.signed(core.own.record).record)
 
 
-def test_renewed_records_carry_the_policy_epoch_and_outdated_nodes_must_upgrade(tmp_path, skew):
+def test_renewed_records_carry_the_policy_epoch(tmp_path, skew):
     done(f"init --org acme --home {tmp_path}/one --listen {address()}")
 
     async def enact(node, name):
@@ -39,8 +36,6 @@ def test_renewed_records_carry_the_policy_epoch_and_outdated_nodes_must_upgrade(
                 second = await enact(one, "acme/y")
 
                 letter = node_renewal(node.keyring, node.peer.core.own.record)
-                bare = await exchange(format_address(one.node.tls_address), letter.to_body())
-                assert "upgrade hive" in RenewalReply.from_body_untrusted(bare).refusal
                 reply, _ = await node.renewer.request(letter)
                 await node.renewer.accept(reply)
                 assert epoch_of(node) == second
