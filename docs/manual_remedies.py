@@ -51,6 +51,7 @@ MANUAL_REMEDIES: Final[Mapping[str, tuple[Code, ...]]] = {
         Code.NAMESPACE_EXCLUDED,
         Code.ORG_HELD_BACK,
         Code.POOL_SETTINGS_DIFFER,
+        Code.RULES_DIFFER,
         Code.SEARCH_INDEX_FILLING,
         Code.SEARCH_INDEX_OVER_LIMIT,
         Code.STORE_FULL,

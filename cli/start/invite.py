@@ -87,7 +87,8 @@ _WITHOUT_EFFECT = {
 @click.option("--zone", default="", help="Require this zone.  [default: chosen at `hive join`]")
 @click.option("--cell", type=CELL, help="Require this cell, such as rhine/a.")
 @allow_option(
-    help="Grant one of the issuer's capabilities to the agent, or to the node for its agents."
+    help="Grant one of the issuer's capabilities to the agent, or to the node for its agents. "
+    "A writer stores only these namespaces."
 )
 @assertion_option(help="An assertion to add to each --allow, or that the organisation may make.")
 @hours_option(help="Hours until the invite expires.")
@@ -122,7 +123,7 @@ def invite(
     Treat the invite like a password: anyone who has it can use it until it expires. Inviting the
     same name again cancels the earlier invite. This node must be running. Unless the invite or
     `hive join` sets a cell, a new node joins this node's cell, or another in the same cluster if
-    that cell is full.
+    that cell is full. A new node gets this node's `residency` and `retention` settings.
 
     An invite works once, unless --uses admits several nodes with the same rights. They are named
     NAME-1, NAME-2 and so on, or ask for a name of their own.
@@ -220,7 +221,7 @@ def invite(
         if idle := [each["prefix"] for each in allowed if "issue_agent" not in each["actions"]]:
             session.say(  # not an error, because scripts pass it
                 f"warning: --allow has no effect on {', '.join(map(repr, idle))} without --writer. "
-                "It limits the agents that a node issues, not what the node stores."
+                "It limits what a writer stores, and the agents that it issues."
             )
     if made.get("is_name_in_use") and standby:
         session.say(

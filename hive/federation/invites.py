@@ -22,9 +22,11 @@ from hive.trust.identity.invite import (
     INVITE,
     SECRET_BYTES,
     Invite,
+    StorageRules,
     invite_id,
     read_invite,
     split_checkpoint,
+    split_rules,
 )
 from hive.trust.records import RECORD_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text
@@ -65,6 +67,12 @@ def checkpoint_of(untrusted: str) -> bytes:
     """The governance checkpoint in an invite of any form; empty if it has none."""
     kind, body = _read_line(untrusted)
     return split_checkpoint(body if kind else unarmour(INVITE, untrusted.encode()))[1]
+
+
+def rules_of(untrusted: str) -> StorageRules:
+    """The storage rules in a node's invite of any form."""
+    kind, body = _read_line(untrusted)
+    return split_rules(body if kind else unarmour(INVITE, untrusted.encode()))[1]
 
 
 def parse_invite(untrusted: str) -> Invite | OrgInvite:

@@ -91,17 +91,27 @@ def moved_settings(
         **{name: getattr(network, name) for name in FROM_FLAGS},
         **{name: getattr(before, name) for name in KEPT},
     )
-    return _with_inviters_rules(moved, joined) if plan.offer.is_standby else moved
+    moved = _with_inviters_rules(moved, joined)
+    return _with_standby_settings(moved, joined) if plan.offer.is_standby else moved
 
 
 def _with_inviters_rules(moved: NodeConfig, joined: NodeConfig) -> NodeConfig:
-    """A standby keeps the rules that it was handed. They win over its own for the same prefix."""
+    """The rules that the node was handed win over its own for the same prefix."""
+    if joined.strict_interest:
+        allowed = (name for name in moved.interest if any_covers_namespace(joined.interest, name))
+        moved = replace(moved, interest=tuple(allowed) or joined.interest, strict_interest=True)
+    return replace(
+        moved,
+        residency=_last_by_prefix(*moved.residency, *joined.residency),
+        retention=_last_by_prefix(*moved.retention, *joined.retention),
+    )
+
+
+def _with_standby_settings(moved: NodeConfig, joined: NodeConfig) -> NodeConfig:
     screened = dict.fromkeys((*moved.refuse_credentials, *joined.refuse_credentials))
     return replace(
         moved,
         namespace_aliases=_last_by_prefix(*joined.namespace_aliases, *moved.namespace_aliases),
-        residency=_last_by_prefix(*moved.residency, *joined.residency),
-        retention=_last_by_prefix(*moved.retention, *joined.retention),
         refuse_credentials=tuple(screened),
         offline_recall_days=joined.offline_recall_days,
         outbox=moved.outbox or joined.outbox,

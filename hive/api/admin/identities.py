@@ -37,17 +37,39 @@ from hive.node.presentation.views import View
 from hive.node.trust import signing
 from hive.node.trust.seals import NOT_COLLECTED
 from hive.protocol.seals.head_collection import CollectedHeads
-from hive.trust.capability import ISSUE_AGENT, default_prefix, without_assertions
+from hive.trust.capability import ISSUE_AGENT, Capability, default_prefix, without_assertions
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, parse_untrusted
-from hive.trust.identity.invite import INVITE, SECRET_BYTES, invite_id, with_checkpoint
+from hive.trust.identity.invite import (
+    INVITE,
+    RULES_BYTES_MAX,
+    SECRET_BYTES,
+    StorageRules,
+    invite_id,
+    with_checkpoint,
+    with_rules,
+)
 from hive.trust.identity.issuing import NodePlace
 from hive.trust.identity.rotation import next_generation
 from hive.trust.links import commitment_of
 from hive.trust.records import AgentRecord
 from hive.trust.revocation import RETIRED, ROTATED
+from hive.wire.codec import encode
 from hive.wire.ids import Inception
+
+
+def _storage_rules(node: Node, allowed: Sequence[Capability]) -> StorageRules:
+    """This node's rules, and for a writer with limited rights the prefixes that it may store."""
+    prefixes = tuple(dict.fromkeys(right.prefix for right in allowed))
+    interest = prefixes if all(prefixes) else ()
+    rules = node.settings.residency, node.settings.retention, interest
+    if len(encode(rules)) > RULES_BYTES_MAX:
+        raise ConfigError(
+            "this node has more `residency` and `retention` rules than fit into an invite",
+            hint="convert them with `hive policy propose --from-settings`, and remove the settings",
+        )
+    return StorageRules(*rules)
 
 
 async def invite(
@@ -93,6 +115,9 @@ async def invite(
             wanted = wanted or without_assertions(issuer[0].record.capabilities)
             wanted = tuple(replace(each, actions=each.actions | ISSUE_AGENT) for each in wanted)
             wanted = marked(wanted, personal) if personal else wanted
+    has_rules = kind == "node" and not standby  # a standby gets its settings with its keys
+    allowed = wanted if writer and capabilities else ()
+    rules = _storage_rules(node, allowed) if has_rules else StorageRules()
     reachable = node.identity.relays.for_invite()
     if not standby:
         reachable = node.kinds.invites.with_standbys(reachable)
@@ -117,6 +142,7 @@ async def invite(
     await node.kinds.invites.deliver()
     if kind == "node":
         body = with_checkpoint(unarmour(INVITE, text.encode()), node.governance.checkpoint())
+        body = with_rules(body, rules)
         form = STANDBY if standby else WRITER
         text = (
             write_token(form, body) if writer or standby else armour(INVITE, body).decode("ascii")

@@ -39,6 +39,10 @@ _GENERATED: Final = (
     "udp_port",
     "tls_port",
     "bootstrap",
+    "residency",
+    "retention",
+    "interest",
+    "strict_interest",
 )
 
 

@@ -24,7 +24,14 @@ from hive.custody.passphrase import Passphrase
 from hive.custody.signer import HeldKey
 from hive.errors import ConfigError, NotPermitted, StateError, TransportError
 from hive.federation.file import newest, remedy_of
-from hive.federation.invites import WRITER, OrgInvite, checkpoint_of, parse_invite, read_token
+from hive.federation.invites import (
+    WRITER,
+    OrgInvite,
+    checkpoint_of,
+    parse_invite,
+    read_token,
+    rules_of,
+)
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks
 from hive.node.config import load, proxy_before_home
@@ -107,7 +114,8 @@ def join(
     A single-use invite's name overrides `name`. With a reusable invite, the inviter numbers a name
     that is missing or taken. If neither the invite nor `cell` names a cell, the inviter
     chooses one that has room. With an invite made by `--writer`, or an `agent_name`, the node
-    issues its first agent. A standby gets the inviter's keys, settings and default agent.
+    issues its first agent. A standby gets the inviter's keys, settings and default agent, and any
+    other node the invite's storage rules.
     `proxy` is used for the request and saved as the node's setting.
     `run` performs the request; in a worker thread of trio, pass `trio.from_thread.run`.
     """
@@ -117,7 +125,16 @@ def join(
     has_agent = is_standby or bool(agent_name) or read_token(invite_text)[0] == WRITER
     _require_fitting(invite, invite.name or name, NodePlace(region, zone, cell), has_agent)
     settings = first_settings(invite.name or name, agent_name, listen, advertise, invite.addresses)
-    settings, via = replace(settings, proxy=proxy), joining_proxy(Home(path), proxy)
+    rules = rules_of(invite_text)
+    settings = replace(
+        settings,
+        proxy=proxy,
+        residency=rules.residency,
+        retention=rules.retention,
+        interest=rules.interest,
+        strict_interest=bool(rules.interest),
+    )
+    via = joining_proxy(Home(path), proxy)
     if custody and not has_agent:
         hint = "omit --custody, or ask for an invite made with --writer"
         raise ConfigError("this node joins without an agent, and its own key is a file", hint=hint)

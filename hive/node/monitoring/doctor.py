@@ -14,6 +14,7 @@ from hive.node.monitoring import (
 from hive.node.monitoring.federation import (
     membership,
     recovery,
+    shared_state,
     stolen_keys,
 )
 from hive.node.monitoring.refused_writes import write_findings
@@ -60,6 +61,7 @@ def _report(node: Node, common: Sequence[Finding]) -> View:
         *store.scan_findings(node),
         *node.facades.diagnostics.holder_findings(),
         *recovery.cut_off_findings(node),
+        *shared_state.rule_findings(node),
     ]
     findings += _past_refusals(node, {finding["code"] for finding in findings})
     findings = membership.with_findings(node, findings)

@@ -173,6 +173,7 @@ class Code(Enum):
     ROOT_ENDING = Row("root_ending", DEGRADED, step=6, alert="HiveCeremonyDue")
     ROOT_KEY_OUTDATED = Row("root_key_outdated", DATA)
     ROOT_KEY_STOLEN = Row("root_key_stolen", DATA, step=9, is_scraped=False)
+    RULES_DIFFER = Row("rules_differ", NO_HARM, is_scraped=False)
     SEAL_UNKNOWN = Row("seal_unknown", DEGRADED, step=refusals.SEAL_UNKNOWN.step)
     SEARCH_FAILING = Row("search_failing", SERVICE)
     SEARCH_INDEX_DAMAGED = Row("search_index_damaged", NO_HARM, is_scraped=False)

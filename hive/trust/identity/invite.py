@@ -21,7 +21,7 @@ from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.trust.records import HOUR_MS, RECORD_BYTES_MAX
 from hive.wire.codec import Array, Fields, Integer, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, digest
-from hive.wire.schema import Many, Record, label_of_untrusted, record
+from hive.wire.schema import Many, Part, Record, label_of_untrusted, part, record
 
 INVITE: Final = "HIVE INVITE"
 SECRET_BYTES: Final = 32
@@ -29,6 +29,7 @@ INVITE_LIFE_MS_MAX: Final = 24 * HOUR_MS
 ADDRESS_COUNT_MAX: Final = 8
 ANSWER_RECORD_COUNT_MAX: Final = 64
 ANSWER_BYTES_MAX: Final = 512 * 1_024
+RULES_BYTES_MAX: Final = 24 * 1_024
 REQUEST_BYTES_MAX: Final = RECORD_BYTES_MAX + 256
 
 _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
@@ -81,11 +82,47 @@ def with_checkpoint(body: bytes, checkpoint: bytes) -> bytes:
 
 
 def split_checkpoint(untrusted: bytes) -> tuple[bytes, bytes]:
-    """Reverses `with_checkpoint`. Raises `MalformedFrame`."""
+    """Reverses `with_checkpoint`, and drops any rules. Raises `MalformedFrame`."""
+    untrusted = split_rules(untrusted)[0]
     if label_of_untrusted(untrusted) != CheckpointInvite.LABEL:
         return untrusted, b""
     both = CheckpointInvite.from_body_untrusted(untrusted)
     return both.invite, both.checkpoint
+
+
+_Rules = Annotated[tuple[str, ...], Array(Text(4_096), 4_096)]
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class StorageRules(Part):
+    """The settings with which a new node starts. `interest` is strict, unless it is empty."""
+
+    residency: _Rules = ()
+    retention: _Rules = ()
+    interest: _Rules = ()
+
+
+@record("invite-with-rules", 1, bytes_max=CheckpointInvite.BODY_BYTES_MAX + RULES_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class InviteWithRules(Record):
+    """A node's invite, with or without a checkpoint, and its organisation's rules."""
+
+    invite: Annotated[bytes, Octets(1, CheckpointInvite.BODY_BYTES_MAX)]
+    rules: StorageRules
+
+
+def with_rules(body: bytes, rules: StorageRules) -> bytes:
+    """An invite's body with rules; unchanged if there are none."""
+    return body if rules == StorageRules() else InviteWithRules(body, rules).to_body()
+
+
+def split_rules(untrusted: bytes) -> tuple[bytes, StorageRules]:
+    """Reverses `with_rules`. Raises `MalformedFrame`."""
+    if label_of_untrusted(untrusted) != InviteWithRules.LABEL:
+        return untrusted, StorageRules()
+    both = InviteWithRules.from_body_untrusted(untrusted)
+    return both.invite, both.rules
 
 
 @record("enrolment", 1, bytes_max=RECORD_BYTES_MAX)

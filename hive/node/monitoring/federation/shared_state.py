@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import islice
+from typing import Final
 
 from hive.node.node import Node
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, sentence, stopping
 from hive.wire.ids import peer_id
+
+DIFFERENCES_SHOWN: Final = 32
 
 
 def outage_findings(node: Node) -> list[Finding]:
@@ -20,6 +24,20 @@ def outage_findings(node: Node) -> list[Finding]:
         severity="error",
     )
     return [stopping(found, READS, WRITES)]
+
+
+def rule_findings(node: Node) -> list[Finding]:
+    """Only a notice, because a node can be meant to keep memories longer than the others."""
+    if not (differences := list(islice(node.kinds.node_rules.differences(), DIFFERENCES_SHOWN))):
+        return []
+    return [
+        Code.RULES_DIFFER.finding(
+            "Other nodes of this organisation have different `residency` or `retention` settings.",
+            "Unless that is intended, give them the same rules in config.toml and restart them.",
+            "; ".join(differences),
+            severity="info",
+        )
+    ]
 
 
 def findings(node: Node) -> Iterator[Finding]:

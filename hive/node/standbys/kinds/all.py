@@ -13,6 +13,7 @@ from hive.node.standbys.kinds.org_requests import OrgRequests
 from hive.node.standbys.kinds.projects import FormerTrees, ProjectChoices
 from hive.node.standbys.kinds.receipts import ErasureReceipts, FormerHolders, FormerNodes
 from hive.node.standbys.kinds.schedule import IssuerSchedule
+from hive.node.standbys.kinds.storage_rules import NodeRules
 from hive.node.standbys.kinds.workloads import WorkloadRules
 from hive.node.workloads.rule_store import RuleStore
 from hive.trust.identity.invite_ledger import InviteLedger
@@ -49,3 +50,5 @@ class SharedKinds:
             node.standbys.add(kind)
         self.erasures = ErasedPassages(node)
         node.standbys.digests.add(self.erasures)
+        self.node_rules = NodeRules(node)
+        node.standbys.digests.add(self.node_rules)
