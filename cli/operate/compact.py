@@ -23,6 +23,7 @@ def compact(session: Session) -> None:
     """
     from hive.node.home import Home
     from hive.node.identity.records import compact as compact_home
+    from hive.store.backups.previous_store import Note
 
     home = Home(session.home)
     with session.explained("Rewriting the store..."):
@@ -33,7 +34,7 @@ def compact(session: Session) -> None:
             before, after = compact_home(home)
             sizes = {"bytes": after} | _erase_expired(session)
     session.warn(sizes)
-    replaced = [str(store) for store in home.replaced_stores]
+    replaced = [str(store) for store in home.replaced_stores if Note.of(store).has_other_text]
     data = {
         "home": str(session.home),
         "bytes_before": before,
@@ -45,7 +46,7 @@ def compact(session: Session) -> None:
     session.emit(data | warned, f"Compacted the store {change}.")
     if replaced:
         session.say(
-            "Old stores left by restores were not compacted and may contain forgotten memories. "
+            "A restore or a move left memories that this node lacks, and so cannot forget. "
             f"Run `hive repair --from` with each, then remove it: {', '.join(replaced)}"
         )
 

@@ -17,8 +17,9 @@ def confirm_revocations(session: Session, yes: bool) -> None:
     else until a peer of another organisation has sent its own. Without such a peer, first repeat
     every `hive revoke`, `hive org expel` and `hive workload remove` since the backup.
 
-    The same holds after a revert to a snapshot. A reverted node that reaches no other node of its
-    organisation also refuses its older tokens and invites: first revoke and cancel those again.
+    The same holds after a revert to a snapshot. A reverted or copied node that reaches no other
+    node of its organisation also refuses its older tokens and invites: first revoke and cancel
+    those again. On the federation's only node, the command also resumes writes under a policy.
     """
     with session.client() as client:
         found = client.call("confirm_revocations", dry_run=True)

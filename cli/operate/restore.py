@@ -54,10 +54,10 @@ def restore(
 ) -> None:
     """Replace this home's store with a verified backup.
 
-    The node must be stopped. The existing store is moved aside. If it is still readable, forgets
-    and revocations made since the backup are preserved: each log is kept up to its last forget. The
-    node gets a new identity for its logs before it writes again. An encrypted backup needs its
-    passphrase.
+    The node must be stopped. The existing store is moved aside. If it is still readable, the
+    forgets, revocations and policies since the backup are preserved: each log is kept up to its
+    last forget. The node gets a new identity for its logs before it writes again. An encrypted
+    backup needs its passphrase.
 
     In an empty home the settings are restored too, and --keys recovers the keys. If the lost node
     was the federation's only one, --keys also asks you to confirm the revocations, retires the

@@ -91,14 +91,20 @@ async def solo_charter(node: Node) -> bytes | None:
     if node.governance.is_enabled:
         return None
     voters = [voter.node.hex() for voter in first_voters(node)]
-    file = await signing.run(draft_charter, node, ENABLE, voters)
-    now_ms = clocks.read().wall_us // 1_000
-    if len(file.signed.signatures) < file.root(now_ms).threshold:
+    if not (charter := await signed_alone(node, ENABLE, voters)):
         raise StateError(
             "governance is not enabled in this federation",
             hint="the root's holders enable it with `hive governance enable`",
         )
-    return file.signed.to_body()
+    return charter
+
+
+async def signed_alone(node: Node, action: str, voters: Sequence[str] = ()) -> bytes | None:
+    """A charter that is ready to submit, or None if this node's root key is not enough."""
+    file = await signing.run(draft_charter, node, action, voters)
+    now_ms = clocks.read().wall_us // 1_000
+    is_enough = len(file.signed.signatures) >= file.root(now_ms).threshold
+    return file.signed.to_body() if is_enough else None
 
 
 async def require_protocol(node: Node, protocol: int = NEW_FORMATS) -> None:

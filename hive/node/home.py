@@ -7,6 +7,9 @@ not append to the original's logs.
 A store is the original if the machine id and its file's inode are unchanged, and so is one of two
 marks, which each start records. The device number survives renaming the home. The file's birth time
 and path survive a reboot that renumbers the disk, if the file system reports birth times.
+
+A container can lose both marks at each start although nothing was copied. A third mark therefore
+names only the file. If that one fits, the node takes a new identity, but has lost no revocation.
 """
 
 from __future__ import annotations
@@ -58,6 +61,7 @@ AGENT_PREFIX: Final = "agent-"
 SESSION_PREFIX: Final = "session-"
 PLACE_META: Final = "place"
 BIRTH_META: Final = "place-birth"
+FILE_META: Final = "place-file"
 ORIGINALS: Final = "originals-{}.bundle"
 
 
@@ -83,7 +87,7 @@ class Home:
 
     @property
     def replaced_stores(self) -> list[Path]:
-        """Stores that a restore, a backup or a move left. Forgets and expiry do not erase them."""
+        """Stores that a restore, a backup or a move left. Only the operator deletes them."""
         kinds = ("before-", "restored", "staging")
         found = (left_stores(self.store, f"store.{kind}") for kind in kinds)
         unfinished = self.path.glob(f"{MOVE_FOLDER}/new/store")
@@ -205,9 +209,22 @@ class Home:
         text = f"{_machine_id()}:{data.stat().st_ino}:{born_ns}:"
         return digest("hive/place-birth", text.encode() + bytes(self.store.resolve()))
 
+    def file_mark(self, data: Path | None = None) -> bytes:
+        """A digest of the file's birth time, or else its inode. Only a copy changes it."""
+        data = data or self.store / DATA_FILE
+        return digest("hive/place-file", b"%d" % (system.birth_time_ns(data) or data.stat().st_ino))
+
     def marks(self, data: Path | None = None) -> list[PutMeta]:
         """The writes that mark the store's file, or its replacement `data`, as the original."""
-        return [PutMeta(PLACE_META, self.place(data)), PutMeta(BIRTH_META, self.birth_mark(data))]
+        return [
+            PutMeta(PLACE_META, self.place(data)),
+            PutMeta(BIRTH_META, self.birth_mark(data)),
+            PutMeta(FILE_META, self.file_mark(data)),
+        ]
+
+    def has_same_file(self, reader: StoreReader) -> bool:
+        """Whether the store is the file that the node last used, wherever it is mounted now."""
+        return reader.meta(FILE_META) == self.file_mark()
 
     def is_original(self, reader: StoreReader) -> bool:
         """Whether either stored mark fits the store's file. A store may have only `place`."""

@@ -16,7 +16,7 @@ The node keeps its identity, because `hive.protocol.recovery` heals its logs.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 import trio
 
@@ -32,9 +32,6 @@ from hive.protocol.events import Admitted
 from hive.protocol.ports import PutMeta
 from hive.wire.clock import hlc_wall_ms
 
-if TYPE_CHECKING:
-    from hive.node.standbys.service import Standbys
-
 RETRY_S: Final = 1
 
 
@@ -44,9 +41,6 @@ class Reverted(Copy, Protocol):
     history: History
     nursery: trio.Nursery
     projects: Projects
-
-    @property
-    def standbys(self) -> Standbys: ...
 
 
 class RevertWatch:

@@ -54,6 +54,9 @@ class SimulatedHome(Home):
     def birth_mark(self, data: Path | None = None) -> bytes:
         return b""
 
+    def file_mark(self, data: Path | None = None) -> bytes:
+        return self.place(data)
+
     def image(self) -> Image:
         """The files as they are now, which is what `kill -9` would leave."""
         return dict(_read_folder(str(self.path), "")) if self.path.exists() else {}

@@ -42,7 +42,7 @@ async def back_up(machine: Machine) -> None:
 
 
 async def restore_in_place(machine: Machine) -> None:
-    """`hive down` and `hive restore`. The previous store is deleted, since no forget reaches it."""
+    """`hive down` and `hive restore`. The operator then deletes the previous store."""
     await machine.stop()
     stage_backup(machine.home.path, backup_folder(machine) / "data", lambda message: None)
     if previous := swap_in_staged(machine.home.path):

@@ -6,9 +6,13 @@ from typing import Annotated, TypedDict
 
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
+from hive.api.governance import decide, signed_alone
 from hive.errors import StoreError
-from hive.node.monitoring.federation.recovery import unconfirmed_members
+from hive.node.identity.lone_node import nodes_of_lone_org
+from hive.node.monitoring.federation.recovery import own_identities, unconfirmed_members
+from hive.protocol.certified_log.charter import RESET
 from hive.protocol.commands import Done
+from hive.protocol.consensus.service import SubmitCharter
 from hive.protocol.recovery.revocation_check import ConfirmRevocations
 
 
@@ -32,4 +36,24 @@ async def confirm_revocations(call: Call, dry_run: bool = False) -> Unconfirmed:
     if not dry_run:
         await node.standbys.revocations.confirm()
         node.networking.first_catch_up.stop_awaiting_partners()
+        await _take_over_vote(call)
     return {"was_unconfirmed": was_unconfirmed, "nodes": nodes, "orgs": orgs}
+
+
+async def _take_over_vote(call: Call) -> None:
+    """Resets the log of a lone home whose former identity was the voter.
+
+    No other node can have a later entry, so the reset drops no policy.
+    """
+    node = call.node
+    voters = {voter.node for voter in node.governance.status().voters}
+    former = own_identities(node) - {node.own.inception}
+    if not voters or not voters <= former or node.network.connected_count:
+        return
+    nodes = {record.inception for record in nodes_of_lone_org(node.store)}
+    if not nodes or not nodes <= own_identities(node):
+        return
+    if charter := await signed_alone(node, RESET):
+        await decide(node, SubmitCharter(charter))
+    else:
+        call.warnings.append("writes under a policy resume after `hive governance reset`")

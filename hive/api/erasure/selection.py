@@ -434,8 +434,8 @@ async def unerasable_places(call: Call, term: Term, prefix: str) -> list[str]:
         for name in islice(filter(None, names), BROAD_COUNT_MIN)
     ]
     found += [
-        f"{path} was not searched, and no forget reaches it: take any missing writes with `hive "
-        "repair --from`, delete it, and repeat this"
+        f"{path} was not searched: take any missing writes with `hive repair --from`, delete it, "
+        "and repeat this"
         for path in node.home.replaced_stores
     ]
     live = node.claim_names.live(call.now_ms)

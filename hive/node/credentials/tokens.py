@@ -44,7 +44,7 @@ CONFIRM_STEPS: Final = (
 )
 """One confirmation ends every doubt, so each hint that leads to it must list all of these."""
 REVERTED_HINT: Final = (
-    f"start another node that was in the organisation before the revert; or {CONFIRM_STEPS}"
+    f"start another node that was in the organisation before that; or {CONFIRM_STEPS}"
 )
 _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS tokens (sha256 TEXT NOT NULL UNIQUE, agent TEXT, inception TEXT,
@@ -207,7 +207,8 @@ class TokenTable:
         """Raises a retryable error if this node may have lost the credential's revocation."""
         if made_ms < self.doubted_before_ms:
             raise ResourceError(
-                f"this node was reverted, and the {credential} may have been revoked since",
+                f"this node was reverted or copied, and the {credential} may have been revoked "
+                "since",
                 hint=REVERTED_HINT,
             )
 

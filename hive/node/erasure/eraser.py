@@ -31,7 +31,7 @@ from hive.memory.deltas.log import Held
 from hive.node import clocks
 from hive.node.erasure.places import Places
 from hive.node.facades.storage import until
-from hive.node.home import PLACE_META, Home
+from hive.node.home import FILE_META, PLACE_META, Home
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.follower import Followers
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
@@ -289,7 +289,8 @@ class Eraser:
         """
         if self._home.is_original(self._store):
             return [*self._home.marks(data)]
-        return [PutMeta(PLACE_META, b"copy")]
+        file_mark = self._home.file_mark(data) if self._home.has_same_file(self._store) else b""
+        return [PutMeta(PLACE_META, b"copy"), PutMeta(FILE_META, file_mark)]
 
     async def _sweep_cut_off_offline(self) -> None:
         """Sweeps cut-off deltas at the end of a command.

@@ -10,6 +10,12 @@ from hive.trust.verification.archive import RecordArchive
 
 def lone_node(reader: StoreReader) -> NodeRecord | None:
     """The only node of the only organisation, not counting revoked ones; otherwise None."""
+    nodes = nodes_of_lone_org(reader)
+    return nodes[0] if len(nodes) == 1 else None
+
+
+def nodes_of_lone_org(reader: StoreReader) -> list[NodeRecord]:
+    """The unrevoked nodes, if the federation has only one organisation."""
     stored = RecordArchive(reader)
     authorities = [signed.record for signed in stored.authorities()]
     revoked = {
@@ -24,4 +30,4 @@ def lone_node(reader: StoreReader) -> NodeRecord | None:
         for record in records
         if isinstance(record, NodeRecord) and record.org in orgs and record.inception not in revoked
     }
-    return nodes.popitem()[1] if len(orgs) == len(nodes) == 1 else None
+    return list(nodes.values()) if len(orgs) == 1 else []

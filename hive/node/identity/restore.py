@@ -7,7 +7,7 @@ under fresh keys. Until then it is read-only and offline. After a crash it asks 
 from __future__ import annotations
 
 from functools import partial
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
@@ -37,9 +37,13 @@ from hive.node.presentation.labels import full_label
 from hive.node.trust import signing
 from hive.protocol.ports import DropMeta, PutMeta, Write
 from hive.protocol.state.confirmation import unconfirmed_mark
+from hive.store.backups.marks import RESTORED
 from hive.trust.envelope import parse_untrusted
 from hive.trust.identity.rotation import next_generation
 from hive.trust.identity.standbys import has_standby_mark
+
+if TYPE_CHECKING:
+    from hive.node.standbys.service import Standbys
 
 RETRY_S: Final = 5
 DEADLINE_S: Final = 5
@@ -54,6 +58,9 @@ class Copy(Rotating, Protocol):
     has_new_identity: bool
     renewer: Renewer
 
+    @property
+    def standbys(self) -> Standbys: ...
+
 
 async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
     """Requests and adopts a new identity. After a success the node must be reopened."""
@@ -61,7 +68,7 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
         return False
     marks = [PutMeta(REVOCATIONS_KEPT, b"")]
     if is_copied(node.home, node.store) and not node.store.meta(REVOCATIONS_KEPT):
-        marks += restore_marks(node, PROJECTS_RESTORED, signing.record_time_ms())
+        marks += _marks_of_outdated_copy(node)
     fresh = FreshKeys.draw()
     letter = new_identity_request(node.keyring, node.own.record, fresh)
     reply = await _granted(node, letter, is_online=is_online)
@@ -88,6 +95,16 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
         source=full_label(own.name, own.inception),
     )
     return True
+
+
+def _marks_of_outdated_copy(node: Copy) -> list[PutMeta]:
+    """A copy may also lack the revocations of its tokens. A remounted volume lacks none."""
+    now_ms = signing.record_time_ms()
+    marks = restore_marks(node, PROJECTS_RESTORED, now_ms)
+    if node.store.meta(RESTORED) or not node.home.has_same_file(node.store):
+        node.standbys.revocations.refuse_older(now_ms)
+        marks.append(node.standbys.revocations.mark())
+    return marks
 
 
 def _dropped_invites(node: Copy) -> list[Write]:

@@ -3,7 +3,7 @@
 `stage_backup` builds the new store beside the old one, and `swap_in_staged` puts it in place.
 
 - The home's store is not replaced until the backup is verified and the staged store is complete.
-- If the old store is readable, its forgets and revocations are carried over.
+- If the old store is readable, its forgets, revocations and policies are carried over.
 - The restored node relies on its revocations only if they came from the home's own store, and that
   store is no copy. Otherwise it waits for a confirmation.
 - The indexes are removed before the swap, because they refer to the old store's rows.
@@ -26,11 +26,12 @@ from hive.node.identity.last_contact import CONTACT_META
 from hive.node.identity.provisioning import complete_template, names_federation
 from hive.node.identity.records import REVOCATIONS_KEPT, is_copied
 from hive.node.index_files import remove_index
-from hive.node.inventory.declarations import INVITES
+from hive.node.inventory.declarations import GOVERNANCE_LOG, INVITES
 from hive.node.inventory.files import files_that_are, restore_missing_files
 from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import lost_in_restore
 from hive.node.inventory.text_places import carried_over
+from hive.protocol.certified_log.restoring import log_end
 from hive.protocol.ports import PutMeta
 from hive.protocol.state.confirmation import CONFIRMATION_META
 from hive.store.backups.backup import (
@@ -58,7 +59,7 @@ def stage_backup(
     compare: Callable[[LmdbStore | None, Path], None] = lambda newer, staged: None,
 ) -> Contents:
     """Restores onto the volume of the home's store, and carries over that store's forgets,
-    revocations, outbox and subject cases. `compare` gets both stores while they are open."""
+    revocations, policies, outbox and subject cases. `compare` gets both open stores."""
     home = Home(path)
     home.prepare()
     staged = _staged(home)
@@ -132,6 +133,8 @@ def _announce_losses(newer: LmdbStore | None, backup: Path, say: Callable[[str],
         return
     with opened_backup(backup) as older:
         lost = lost_in_restore(newer, older)
+    if log_end(newer) < (0, 0):
+        lost.append(GOVERNANCE_LOG)
     if lost:
         heading = "The restore drops the later changes to these, unless a peer sends them again:"
         say("\n  ".join([heading, *lost]))

@@ -7,6 +7,7 @@ through `hive.node.erasure.places`. A class here counts once `hive.node.inventor
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from pathlib import Path
 from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
@@ -28,16 +29,20 @@ from hive.node.projects import capture_history
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.storage.pool_state import STATE_META, TABLE_FILE
 from hive.node.storage.services import StorageServices
+from hive.protocol.certified_log.restoring import governance_as_in
 from hive.protocol.erasure.receipts import Progress, erasable
 from hive.protocol.policy.queued_writes import outbox_as_in
 from hive.protocol.policy.retirement import PURGED, tombstones
 from hive.protocol.ports import Write, all_cut_offs
 from hive.store.backups.carried_over import cut_offs_as_in, logs_as_in
+from hive.store.backups.previous_store import Note, erase_in, erasures_of
 from hive.store.errors import fault_of
 from hive.store.import_history import has_plain_names, marks_file, remove_plain_names
 from hive.store.import_log import ImportLog
 from hive.store.lmdb.erasure.rewrite import erased_count, is_scrubbed, unscrubbed_count
+from hive.store.lmdb.folder import previous_stores
 from hive.store.lmdb.reader import LmdbReader
+from hive.store.lmdb.store import DATA_FILE
 from hive.store.postgres.progress import erasure_backlog, is_attached
 from hive.trust.capability import covers_namespace
 
@@ -295,13 +300,35 @@ class Postgres(_NodePlace):
 
 class OldStores(_NodePlace):
     """The stores that a restore or a repair moved aside, and the revoked authors' writes that a
-    move saved (`Home.revoked_writes`). Only the operator deletes them."""
+    move saved (`Home.revoked_writes`). Only the operator deletes them, but each erasure
+    also reaches the previous stores."""
+
+    def _outdated(self) -> list[Path]:
+        """The previous stores that have not had the latest erasures."""
+        folders = previous_stores(self._node.home.store).values()
+        stores = [folder for folder in folders if (folder / DATA_FILE).is_file()]
+        return [folder for folder in stores if Note.of(folder).erasures != erasures_of(self._store)]
+
+    async def review(self) -> None:
+        org_of, checkpoint = self._node.trust.org_of, trio.from_thread.check_cancelled
+        for folder in () if self._store.is_read_only else self._outdated():
+            try:
+                await trio.to_thread.run_sync(erase_in, folder, self._store, org_of, checkpoint)
+            except (HiveError, OSError) as error:  # the pass goes on, and receipts wait
+                self._node.log.write("error", "erasure_failed", reason=f"{folder}: {error}")
+
+    def pending_count(self) -> int:
+        """Keeps a pass due. An erasure that `Logs` counts does that already."""
+        return int(bool(self._outdated()) and not unscrubbed_count(self._store))
 
     def has_remnants(self) -> bool:
         return bool(self._node.home.replaced_stores)
 
     def progress(self, erased: Held) -> Progress:
-        return self.handover_progress(erased.delta.header.namespace)
+        if self._outdated():
+            return Progress.PENDING
+        has_other_text = any(Note.of(x).has_other_text for x in self._node.home.replaced_stores)
+        return Progress.OLD_STORE if has_other_text else Progress.ERASED
 
     def handover_progress(self, namespace: str) -> Progress:
         return Progress.OLD_STORE if self.has_remnants() else Progress.ERASED
@@ -319,5 +346,6 @@ def carried_over(newer: LmdbReader, restored: LmdbReader) -> Iterator[Write]:
     """What a restore takes from the store that it replaces."""
     yield from meta_that_is(newer, Restore.KEPT)
     yield from capture_history.kept_in_restore(newer)
+    yield from governance_as_in(newer, restored)
     for place in PLACES:
         yield from place.carried_over(newer, restored)

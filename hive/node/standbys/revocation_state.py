@@ -1,9 +1,9 @@
 """Says whether this node knows enough of its organisation's revocations to accept a credential.
 
-A reverted node may have lost revocations. It *doubts* the tokens, invites and workload rules that
-it had until then, and refuses them with a retryable error. The doubt ends with the first pull of
-digests from another node of the organisation, or with the operator's confirmation. A node that has
-joined since the revert does not count, because it may know only what this node has told it.
+A reverted or copied node may lack revocations. It *doubts* the tokens, invites and workload rules
+that it had until then, and refuses them with a retryable error. The doubt ends with the first pull
+of digests from another node of the organisation, or with the operator's confirmation. A node that
+has joined since then does not count, because it may know only what this node has told it.
 """
 
 from __future__ import annotations
@@ -47,17 +47,21 @@ class RevocationState:
         self._awaits_identity = awaits_identity
         digests.on_informed = self._informed
 
-    # After a revert.
+    # After a revert or a copy.
 
     @property
     def is_in_doubt(self) -> bool:
         return bool(self._tokens.doubted_before_ms)
 
     def doubt(self, before_ms: int) -> None:
-        """Refuses the older credentials, and asks the other nodes. The caller stores `mark`."""
+        """Calls `refuse_older`, and asks the other nodes."""
+        self.refuse_older(before_ms)
+        self._digests.resumed()
+
+    def refuse_older(self, before_ms: int) -> None:
+        """Refuses the credentials from before this time. The caller stores `mark`."""
         if self._may_have_credentials():
             self._tokens.doubted_before_ms = before_ms
-        self._digests.resumed()
 
     def mark(self) -> PutMeta:
         return PutMeta(REVERTED_META, self._tokens.doubted_before_ms.to_bytes(8))

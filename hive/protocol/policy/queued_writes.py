@@ -169,6 +169,11 @@ def outbox_as_in(newer: StoreReader, restored: StoreReader) -> Iterator[Write]:
     yield from (PutMeta(slot, each.to_body()) for slot, each in kept.items())
 
 
+def queued_slots(reader: StoreReader) -> list[str]:
+    """The names of the queued writes in the store's `meta`."""
+    return [write.slot for write in _stored(reader)]
+
+
 def has_queued_writes(reader: StoreReader) -> bool:
     following = reader.meta_after(_PREFIX)
     return following is not None and following[0].startswith(_PREFIX)

@@ -11,7 +11,7 @@ from hive.wire.ids import DeltaId
 
 from .. import homes
 from ..reference.model import Write
-from ..script import FOUNDER, RESTRICTED, Step
+from ..script import FOUNDER, Step
 from ..session import Session
 from .clients import Answer, answer_of
 from .properties import logged_target
@@ -23,7 +23,6 @@ class Backups:
     def __init__(self, session: Session) -> None:
         self._session, self._world, self._observer = session, session.world, session.observer
         self._bundle = ""
-        self._saved_policies: set[str] = set()
         self.reverted: set[Write] = set()
         """Writes that a revert destroyed. Nobody withdrew them, so a backup may return them."""
 
@@ -51,13 +50,11 @@ class Backups:
         return self._world.machines[node].home.path.with_name(f"{node}-backup")
 
     def has_backup(self, node: str) -> bool:
-        """A node without peers could not get back the policies that the script relies on."""
-        is_alone = len(self._session.deployment.nodes) == 1
-        is_outdated = is_alone and self._saved_policies != self._lasting_policies()
-        return self._folder(node).exists() and not is_outdated
+        return self._folder(node).exists()
 
-    def _lasting_policies(self) -> set[str]:
-        return {*self._session.keys.prefixes, *[RESTRICTED] * self._session.has_residency}
+    def _policies(self, node: str) -> set[tuple[int, str]]:
+        versions = self._world.node(node).access.policies.versions
+        return {(each.epoch, each.policy.namespace) for each in versions if each.activated_at_ms}
 
     def discard(self, node: str) -> None:
         shutil.rmtree(self._folder(node), ignore_errors=True)
@@ -65,16 +62,16 @@ class Backups:
     async def back_up(self, node: str) -> None:
         """Replaces the node's last backup."""
         self.discard(node)
-        self._saved_policies = self._lasting_policies()
         await self._session.call(node, "backup", path=str(self._folder(node)))
 
     async def restore(self, node: str) -> None:
         """Ends the other faults first, because the restored node needs its issuer. What the node
-        had forgotten, or had queued a forget of, must stay forgotten."""
+        had forgotten, or had queued a forget of, must stay forgotten, and its policies stay."""
         world, home = self._world, self._world.machines[node].home.path
         before = self._observer.model(node).seen_by(None)
         known = set(self._observer.writes.values())
         voters = voters_of(self._session, node)
+        policies = self._policies(node)
         identity = self._session.note_lost(node)
         self._session.key_changes[node] += 1
         self._observer.expired_before_restore[node] = self._expired_and_removed(node)
@@ -85,8 +82,10 @@ class Backups:
         homes.mark_as_original(world.machines[node])
         stage_backup(home, self._folder(node), lambda message: None)
         if previous := swap_in_staged(home):
-            shutil.rmtree(previous)  # no forget reaches it
+            shutil.rmtree(previous)  # it can have texts that the model no longer counts
         await world.restart(node)
+        lost = sorted(policies - self._policies(node))
+        self._session.expect("P6", node, "policies lost in a restore", lost, [])
         await world.snapshot(node)  # an older image has the node's former identity
         after = self._observer.model(node).seen_by(None)
         revived = sorted(each.id for each in before.forgotten & after.readable)

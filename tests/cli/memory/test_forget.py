@@ -32,19 +32,16 @@ def test_an_export_proves_that_a_memory_was_forgotten(
     assert laptop.ask("verify", made["parts"][0]["file"])["totals"] == told["totals"]
 
 
-def test_compact_warns_of_replaced_stores_that_still_hold_forgotten_text(
-    laptop: Laptop, tmp_path: Path
-) -> None:
+def test_a_forget_reaches_the_store_that_a_restore_replaced(laptop: Laptop, tmp_path: Path) -> None:
     secret = "the old gate code is 1234"
     told = laptop.ask("remember", secret)["id"]
     assert laptop.type("backup", str(tmp_path / "monday")).exit_code == 0
     assert laptop.type("restore", str(tmp_path / "monday")).exit_code == 0
     laptop.ask("forget", told)
-    (named,) = laptop.ask("compact")["as_is"]
+    assert laptop.ask("compact")["as_is"] == []
     files = [path for path in laptop.home.rglob("*") if path.is_file()]
-    holding = [path.parent for path in files if secret.encode() in path.read_bytes()]
-    assert holding == [Path(named)]
-    assert named in laptop.type("compact").stderr
+    assert not any(secret.encode() in path.read_bytes() for path in files)
+    named = str(laptop.home / "store.before-1")
 
     def findings() -> dict[str, str]:
         return {each["code"]: each["detail"] for each in laptop.ask("doctor")["findings"]}

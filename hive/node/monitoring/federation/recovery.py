@@ -74,8 +74,8 @@ def revert_findings(node: Node) -> list[Finding]:
     if not node.tokens.doubted_before_ms:
         return []
     found = Code.REVOCATIONS_UNCONFIRMED.finding(
-        cause="This home was reverted to a snapshot, and may lack later revocations and forgets. "
-        "It refuses the tokens, invites and workload rules that it had then.",
+        cause="This home was reverted, restored or copied, and may lack later revocations and "
+        "forgets. It refuses the tokens, invites and workload rules that it had then.",
         remedy=sentence(REVERTED_HINT),
         detail=_not_renewed(*unconfirmed_members(node)),
     )

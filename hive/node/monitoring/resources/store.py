@@ -80,14 +80,14 @@ def _residency_findings(node: Node) -> list[Finding]:
 
 
 def _replaced_store_findings(node: Node) -> list[Finding]:
-    """Reports stores that a restore set aside, since they may still hold forgotten text."""
+    """Reports stores that a restore set aside, since only the operator deletes them."""
     replaced = node.home.replaced_stores
     if not replaced:
         return []
     return [
         Code.REPLACED_STORES.finding(
-            cause="A restore, a move or an interrupted backup left data in this home that forgets "
-            "do not reach.",
+            cause="A restore, a move or an interrupted backup left data in this home. Forgets "
+            "reach a previous store that still opens, but nothing else of it.",
             remedy="A previous store may have the last copy of a write: run `hive repair --from "
             "PATH` with it. If it is too damaged to open, wait until every peer has connected "
             "and nothing is missing. Then remove these paths.",

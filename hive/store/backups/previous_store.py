@@ -1,0 +1,146 @@
+"""Applies a node's erasures to a store that a restore or a repair moved aside.
+
+That store may have the last copy of a write, so it loses only the bodies that the node has erased.
+The file `erased-up-to` in its folder says which erasures it has had, and whether it has texts that
+the node's own store lacks. Without that file, the next pass reads the whole store again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from hive import files
+from hive.errors import StateError, StoreError
+from hive.memory.deltas.authority import OrgOf
+from hive.memory.deltas.delta import PERMANENT_KINDS, Delta
+from hive.memory.deltas.log import State
+from hive.protocol.limits.quota import NOTHING_COUNTED
+from hive.protocol.persistence.cut_off import predecessors
+from hive.protocol.policy.held_outcomes import SLOT_PREFIX, Drops
+from hive.protocol.policy.queued_writes import queued_slots
+from hive.protocol.policy.retirement import tombstones
+from hive.protocol.ports import DropBody, DropMeta, Row, all_cut_offs, is_dropped
+from hive.store.errors import DiskFull, OutOfMemory
+from hive.store.lmdb.erasure.rewrite import erased_count, rewrite, unscrubbed_count
+from hive.store.lmdb.integrity import require_sound_file, require_sound_pages
+from hive.store.lmdb.reader import LmdbReader
+from hive.store.lmdb.store import DATA_FILE, LmdbStore
+from hive.trust.capability import any_covers_namespace
+from hive.wire.ids import DeltaId, RecordId
+
+NOTE_FILE: Final = "erased-up-to"
+_PAGE_COUNT: Final = 256
+
+
+class Note(NamedTuple):
+    """The contents of `NOTE_FILE`."""
+
+    erasures: str = ""
+    """The value of `erasures_of` before the last pass."""
+    has_other_text: bool = True
+    """Also true for a store that is too damaged to read."""
+
+    @classmethod
+    def of(cls, folder: Path) -> Note:
+        try:
+            erasures, _, flag = (folder / NOTE_FILE).read_text("ascii", "replace").partition(" ")
+        except OSError:
+            return cls()
+        return cls(erasures, flag != "0")
+
+
+def erasures_of(store: LmdbReader) -> str:
+    """A value that changes whenever the store erases something, or learns of a forget."""
+    with store.view() as (txn, tables):
+        forget_count = txn.stat(tables.forgets)["entries"]
+    counts = erased_count(store), forget_count, len(tombstones(store)), Drops.load(store).last
+    return "-".join(map(str, counts))
+
+
+def erase_in(folder: Path, store: LmdbStore, org_of: OrgOf, checkpoint: Callable[[], None]) -> None:
+    """Erases in a previous store what `store` has erased. Raises `HiveError` and `OSError`.
+
+    `checkpoint` runs often, and may raise.
+    """
+    data = folder / DATA_FILE
+    if data.samefile(store.directory / DATA_FILE):  # a killed restore left a hard link
+        return
+    erasures = erasures_of(store)
+    try:
+        require_sound_file(data, was_killed=False)
+        require_sound_pages(data)
+        with LmdbStore(folder, store.config) as previous:
+            has_other_text = _Pass(previous, store, org_of).run(checkpoint)
+    except (StateError, DiskFull, OutOfMemory):  # the next pass tries again
+        raise
+    except StoreError:
+        has_other_text = True
+    files.replace_file(folder / NOTE_FILE, f"{erasures} {has_other_text:d}".encode())
+
+
+class _Pass:
+    def __init__(self, previous: LmdbStore, store: LmdbReader, org_of: OrgOf) -> None:
+        self._previous = previous
+        self._store = store
+        self._org_of = org_of
+        self._retired = list(tombstones(store))
+        self._forgotten: dict[DeltaId, tuple[str, bytes | None]] = {}
+        """The namespace and organisation of each version that was forgotten since the restore."""
+
+    def run(self, checkpoint: Callable[[], None]) -> bool:
+        """Returns whether texts remain that the node's store lacks."""
+        previous, store = self._previous, self._store
+        erased: list[DeltaId] = []
+        has_other_text = False
+        for delta in self._contents():
+            checkpoint()
+            is_erased = self._is_forgotten(delta) or self._has_ended(delta)
+            if delta.body and is_erased:
+                erased.append(delta.id)
+            elif delta.body and not self._has_text(delta.id):
+                has_other_text = True
+        # A restore hands the outbox over, so a write that has left it was sent or erased.
+        sent = [slot for slot in queued_slots(previous) if store.meta(slot) is None]
+        for start in range(0, len(erased), _PAGE_COUNT):
+            ids = erased[start : start + _PAGE_COUNT]
+            previous.apply([*map(DropBody, ids), *NOTHING_COUNTED])
+        if sent or unscrubbed_count(previous):
+            previous.apply(list(map(DropMeta, sent)))
+            rewrite(previous, checkpoint=checkpoint)
+        draft = previous.meta_after(SLOT_PREFIX)
+        return has_other_text or bool(draft and draft[0].startswith(SLOT_PREFIX))
+
+    def _contents(self) -> Iterator[Delta]:
+        """Every delta that can have a text. A version follows the one that it replaces."""
+        last = Row(0)
+        while page := self._previous.rows_after(last, _PAGE_COUNT):
+            last = Row(page[-1].row)
+            yield from (x.delta for x in page if x.delta.header.kind not in PERMANENT_KINDS)
+        cut_off = (kept.delta for kept in all_cut_offs(self._previous))
+        yield from (delta for delta in cut_off if delta.header.kind not in PERMANENT_KINDS)
+
+    def _has_text(self, id: DeltaId) -> bool:
+        found = self._store.delta(id) or self._store.cut_off(id)
+        return bool(found and found.delta.body)
+
+    def _is_forgotten(self, delta: Delta) -> bool:
+        """A forget could not name the later versions that only the previous store has."""
+        header = delta.header
+        place = header.namespace, self._org_of(RecordId(header.leaf))
+        is_named = any(x.binds(header, self._org_of) for x in self._store.forgets_of(delta.id))
+        is_later = any(self._forgotten.get(id) == place for id in predecessors(header))
+        is_forgotten = is_named or (is_later and not self._has_text(delta.id))
+        if is_forgotten and not self._previous.forgets_of(delta.id):
+            self._forgotten[delta.id] = place
+        return is_forgotten
+
+    def _has_ended(self, delta: Delta) -> bool:
+        """Whether the node has erased a delta for another reason, such as its expiry."""
+        if any_covers_namespace(self._retired, delta.header.namespace):
+            return True
+        if held := self._store.delta(delta.id):
+            return held.state is State.FORGOTTEN or is_dropped(self._store, held)
+        kept = self._store.cut_off(delta.id)
+        return bool(kept and kept.row)

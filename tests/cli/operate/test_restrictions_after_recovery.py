@@ -1,0 +1,104 @@
+"""A restore in place, a copy of a home and a move keep the restrictions that they can know of."""
+
+from __future__ import annotations
+
+import json
+import shutil
+
+import pytest
+
+from hive.node import home as homes
+from hive.node.home import Home
+from hive.protocol.ports import PutMeta
+from hive.store.lmdb.store import LmdbStore
+
+NO_CLERK = """
+rules = '''@id("no-clerk") forbid (principal, action == Hive::Action::"recall", resource)
+when { principal.name == "clerk" };'''
+"""
+
+
+def set_policy(laptop, namespace, settings):
+    file = laptop.home.parent / "policy.toml"
+    file.write_text(f'namespace = "{namespace}"\n{settings}')
+    assert laptop.ask("policy", "propose", str(file), "--approve")["state"] == "active"
+
+
+def texts(laptop, *words):
+    return [memory["text"] for memory in laptop.ask("list", *words)["memories"]]
+
+
+def findings(laptop):
+    return {each["code"] for each in json.loads(laptop.type("doctor", "--json").stdout)["findings"]}
+
+
+def add_patient_and_clerk(laptop):
+    laptop.ask("agent", "issue", "clerk", "--allow", "home=all")
+    laptop.ask("remember", "Ada has an ear infection", "-n", "home/patients")
+    assert texts(laptop, "-a", "clerk")
+
+
+def replace_by_copy(laptop):
+    aside = laptop.home.with_name("aside")
+    laptop.home.rename(aside)
+    shutil.copytree(aside, laptop.home)
+
+
+@pytest.mark.parametrize("has_log", [False, True], ids=["first policy", "later policy"])
+def test_a_restore_in_place_keeps_a_later_read_rule(laptop, tmp_path, has_log):
+    add_patient_and_clerk(laptop)
+    if has_log:
+        set_policy(laptop, "home/other", "refuse_credentials = true")
+    laptop.ask("backup", str(tmp_path / "monday"))
+    set_policy(laptop, "home/patients", NO_CLERK)
+    assert "governance log" not in laptop.type("restore", str(tmp_path / "monday")).stderr
+    assert texts(laptop, "-a", "clerk") == []
+    assert texts(laptop) == ["Ada has an ear infection"]
+    laptop.ask("confirm-revocations", "--yes")
+    laptop.ask("remember", "Writes go on", "-n", "home/patients")
+    assert texts(laptop, "-a", "clerk") == []
+
+
+def test_a_restore_takes_the_backups_log_if_the_stores_is_damaged(laptop, tmp_path):
+    add_patient_and_clerk(laptop)
+    set_policy(laptop, "home/patients", NO_CLERK)
+    laptop.ask("backup", str(tmp_path / "monday"))
+    set_policy(laptop, "home/other", "refuse_credentials = true")
+    with LmdbStore(Home(laptop.home).store) as store:
+        store.apply([PutMeta("governance/entry/2", b"damaged")])
+    assert "governance log" in laptop.type("restore", str(tmp_path / "monday")).stderr
+    assert texts(laptop, "-a", "clerk") == []
+
+
+def test_a_copied_home_refuses_older_tokens_until_the_confirmation(laptop):
+    laptop.ask("token", "create", "--agent", "me")
+    replace_by_copy(laptop)
+    laptop.ask("remember", "The copy takes its identity")
+    assert doubted_before_ms(laptop)
+    assert "revocations_unconfirmed" in findings(laptop)
+    laptop.ask("confirm-revocations", "--yes")
+    assert not doubted_before_ms(laptop)
+
+
+def test_a_volume_that_is_mounted_anew_keeps_its_tokens(laptop, monkeypatch):
+    laptop.ask("token", "create", "--agent", "me")
+    for container in ("first", "second"):
+        monkeypatch.setattr(homes, "_machine_id", lambda name=container: name)
+        laptop.ask("forget", laptop.ask("remember", f"In the {container} container")["id"])
+        assert not doubted_before_ms(laptop)
+
+
+def doubted_before_ms(laptop):
+    with LmdbStore(Home(laptop.home).store) as store:
+        return int.from_bytes(store.meta("reverted") or b"")
+
+
+def test_the_confirmation_resumes_writes_under_a_policy_on_a_lone_home(laptop):
+    add_patient_and_clerk(laptop)
+    set_policy(laptop, "home/patients", NO_CLERK)
+    replace_by_copy(laptop)
+    for _ in range(2):
+        laptop.ask("confirm-revocations", "--yes")
+        assert laptop.ask("governance", "status")["generation"] == 2
+    laptop.ask("remember", "After the move", "-n", "home/patients")
+    assert texts(laptop, "-a", "clerk") == []
