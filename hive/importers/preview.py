@@ -130,7 +130,8 @@ class Preview:
             if file.last_row and self._is_cut_off(change, file.last_row):
                 return f"{file.path}:{file.last_row.line} ends in the middle of a row"
         kept = sum(len(change.plan.known) + len(change.plan.updated) for change in changes)
-        ending = Counter(passage_of(old.last) for change in changes for old in change.ended)
+        dropped = ((change, old.last) for change in changes for old in change.ended)
+        ending = Counter(passage_of(x) for change, x in dropped if x.content not in change.reread)
         added = (row for change in self._changes.texts for row, _ in change.plan.added if ending)
         moved = (ending & Counter(row_passage(row) for row in added if not row.key)).total()
         ended = ending.total() - moved

@@ -64,7 +64,7 @@ class SourceReader:
         before = self._stored_reading(path, name) or self._reading_of_original(read_as)
         reading = before.continued_with(self._given) if before else self._given
         document = files.read(path, name, encoding, reading)
-        if before and document.records and before != reading._replace(skips_invalid=False):
+        if before and before != reading._replace(skips_invalid=False):
             document.previous = read_as(before)
         return document
 

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from functools import partial
 from typing import Any, Final
 
-from hive.errors import ConfigError
-from hive.importers.model import Document
-from hive.importers.products.conversations import Message, add_conversation
+from hive.importers.model import Document, Rules
+from hive.importers.products.conversations import Message, add_conversation, branch_to
 from hive.importers.values import member, nested
+from hive.memory.deltas.metadata import DEPTH_MAX
 
 _HIDDEN_TYPES: Final = ("thoughts", "reasoning_recap", "model_editable_context")
 _HIDDEN_FLAGS: Final = ("is_visually_hidden_from_conversation", "is_thinking_preamble_message")
+_CITATIONS: Final = ("cite", "filecite", "memcite", "i")
+_REFERENCE: Final = re.compile(r"(?:turn\d+[a-z]+\d+,? ?)+")
+_SHOWN_KEYS: Final = ("content", "text", "title", "label", "name", "selections", "tags")
 _MARKER: Final = re.compile(
     "\ue200(?P<fields>[^\ue200\ue201]*)\ue201|[\ue200-\ue20f]|【[\\d:]+†[^【】]*】"
 )
@@ -31,7 +35,8 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
 
 def _messages(document: Document, record: Mapping[str, Any]) -> Iterator[Message]:
     nodes = {id: member(record["mapping"], id, dict) for id in record["mapping"]}
-    branch = _branch(nodes, member(record, "current_node", str))
+    parents = {id: member(node, "parent", str) for id, node in nodes.items()}
+    branch = branch_to(member(record, "current_node", str), parents)
     if others := sum(bool(nodes[id].get("message")) for id in nodes.keys() - branch):
         document.left_out["message on an abandoned branch"] += others
     for id in branch:
@@ -46,7 +51,7 @@ def _messages(document: Document, record: Mapping[str, Any]) -> Iterator[Message
         created = document.time_of(
             message.get("create_time") or record.get("create_time"), "create_time"
         )
-        yield Message(id, role, _MARKER.sub(_displayed, text), created, text)
+        yield Message(id, role, _MARKER.sub(partial(_displayed, document), text), created, text)
 
 
 def _is_hidden(message: Mapping[str, Any]) -> bool:
@@ -59,25 +64,36 @@ def _is_hidden(message: Mapping[str, Any]) -> bool:
     )
 
 
-def _displayed(marker: re.Match[str]) -> str:
-    """What ChatGPT shows for a marker: a link's label, an entity's name, or nothing."""
-    kind, _, data = (marker["fields"] or "").partition("\ue202")
+def _displayed(document: Document, marker: re.Match[str]) -> str:
+    """What ChatGPT shows for a marker, such as a link's label, a product's name or a formula."""
+    kind, *fields = (marker["fields"] or "").split("\ue202")
     if kind == "url":
-        label, _, url = data.partition("\ue202")
+        label, _, url = "\ue202".join(fields).partition("\ue202")
         return f"{label} ({url})"
-    entity = nested(data) if kind == "entity" else None
-    return str(entity[1]) if isinstance(entity, list) and len(entity) > 1 else ""
+    is_legacy = document.reading.rules is Rules.LEGACY
+    entity = nested("\ue202".join(fields))
+    is_entity = kind == "entity" or (kind.endswith("entity") and not is_legacy)
+    if is_entity and isinstance(entity, list) and len(entity) > 1:
+        return str(entity[1])
+    if is_legacy or not kind or kind in _CITATIONS:
+        return ""
+    shown = ", ".join(text for field in fields for text in _shown(nested(field), is_shown=True))
+    if not shown:
+        document.left_out[f"ChatGPT's `{kind[:40]}` marker"] += 1
+    return shown
 
 
-def _branch(nodes: Mapping[str, Mapping[str, Any]], id: str) -> list[str]:
-    """The ids from the root to this node; all ids if the export names no current node."""
-    branch: list[str] = []
-    while id in nodes:
-        if len(branch) == len(nodes):
-            raise ConfigError("the messages' parents form a cycle", hint="export the data again")
-        branch.append(id)
-        id = member(nodes[id], "parent", str)
-    return branch[::-1] or list(nodes)
+def _shown(value: object, *, is_shown: bool, depth: int = 0) -> Iterator[str]:
+    """The texts of a widget, without its settings and its references to search results."""
+    if isinstance(value, str):
+        if is_shown and value and not _REFERENCE.fullmatch(value):
+            yield value
+    elif isinstance(value, dict) and depth < DEPTH_MAX:
+        for key, part in value.items():
+            yield from _shown(part, is_shown=key in _SHOWN_KEYS, depth=depth + 1)
+    elif isinstance(value, list) and depth < DEPTH_MAX:
+        for part in value:
+            yield from _shown(part, is_shown=is_shown, depth=depth + 1)
 
 
 def _texts(document: Document, content: Mapping[str, Any]) -> Iterator[str]:

@@ -4,5 +4,5 @@
 adds stored entries that the history lacks, `planning` compares, and `writing` carries out the plan.
 `edits` finds the new versions of texts without an id, `erasures` what must stay out (with
 `sketches` and `lookups`), and `sharing` what several files state. `missing` finds the sources whose
-folder is gone. `changes` runs these steps.
+folder is gone. `pieces` and `notes` join and split paragraphs. `changes` runs these steps.
 """

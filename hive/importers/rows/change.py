@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from hive.graph.model import Fact
@@ -39,6 +39,10 @@ class Change:
     """New rows, each with the item of another file whose memory it shares."""
     earlier: list[tuple[Item, Record]] = field(default_factory=list)
     """New items, each with a dropped record that a forget of it names as a copy."""
+    hidden: dict[str, Reason] = field(default_factory=dict)
+    """The contents that stay out for the paragraph that they come from."""
+    reread: set[str] = field(default_factory=set)
+    """The contents that the file has if it is read as before."""
     plan: RowPlan = field(default_factory=RowPlan)
     ended: list[Record] = field(default_factory=list)
     replaced: list[Record] = field(default_factory=list)
@@ -47,6 +51,14 @@ class Change:
     """What would be ended or replaced, if nobody else stated it."""
     conflicts: list[Conflict] = field(default_factory=list)
     """The surplus versions that a sync ends."""
+
+    def take_pieces(self, rows: list[Row]) -> None:
+        """Replaces the paragraphs of a note; see `pieces`."""
+        passages = {row.item: row.passages for row in rows}
+        self.document = replace(self.document, items=[row.item for row in rows], passages=passages)
+        self.rows = rows
+        for cached in ("contents", "places"):
+            vars(self).pop(cached, None)
 
     def release(self, is_kept: Callable[[Record], bool]) -> None:
         kept = dict.fromkeys(filter(is_kept, (*self.replaced, *self.ended)))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -30,6 +31,7 @@ from hive.importers.rows.identities import (
 )
 from hive.importers.rows.lookups import ErasedLookups
 from hive.importers.rows.missing import MissingSources
+from hive.importers.rows.notes import choose_pieces, likely_rows, possible_rows, unrecorded_pieces
 from hive.importers.rows.planning import (
     NO_MARK,
     Action,
@@ -53,8 +55,6 @@ from hive.importers.stored import StoredVersions, current_item, recent_versions
 from hive.importers.target import Target
 from hive.store.import_history import hash_path
 
-LEFTOVER_COUNT_MAX: Final = 256
-"""Each ended paragraph that is compared with the new ones costs a request."""
 _FOR_CONTENT: Final = (Reason.WHOLE_TEXT, Reason.SAME_TEXT, Reason.SUBJECT)
 """These reasons say what a row has, and not that it is an erased record."""
 
@@ -116,7 +116,7 @@ class Changes:
         before = known
         similar: list[Source] = []
         if not known and self._history.sources:
-            rows = text_rows(document.previous or document, ())[0]
+            rows = likely_rows(document, self.sources)
             candidates, similar = self._find_moved(Kind.TEXTS, document, rows)
             before = next((old for old in candidates if self._is_renamed(old, document)), None)
         if before and options.sync and not options.key:  # or erased rows would lose their ids
@@ -193,7 +193,7 @@ class Changes:
             if previous := change.document.previous:
                 follow_rows(self._history, change, previous, may_update=may_update)
         shared = SharedRecords(self._history, self.sources, self.texts)
-        self._plan_texts(shared)
+        self._plan_texts(shared, may_update=may_update)
         links = [change for change in self.all if change.source.kind.has_links]
         erasures = self._erasures(links)
         for change in links:
@@ -233,7 +233,7 @@ class Changes:
         read = self._current_items
         return Erasures(self._history, self.sources, self.scope, changes, read, self.lookups)
 
-    def _plan_texts(self, shared: SharedRecords) -> None:
+    def _plan_texts(self, shared: SharedRecords, *, may_update: bool) -> None:
         history = self._history
         texts = self.texts
         for change in texts if self._options.sync else ():
@@ -250,6 +250,7 @@ class Changes:
             self._adopt_texts(checked)
             for change in checked:
                 self._plan(change)
+        choose_pieces(history, texts, self._plan, self._erasures, may_update=may_update)
         erasures = self._erasures(texts)
         for change in files:
             if self._apply_new_key(change) or shared.join(change):
@@ -260,7 +261,10 @@ class Changes:
         """The new rows that are worth a search of the store. Those of a lost record are not."""
         records = self._history.records(change.source.id) if change.new_rows else ()
         lost = {old.last.content for old in records if old.state in (State.ERASED, State.EXPIRED)}
-        return [row for row in change.new_rows if row.content not in lost]
+        rows = change.new_rows
+        if rows and change.is_note:
+            rows = unrecorded_pieces(self._history, change)
+        return [row for row in rows if row.content not in lost]
 
     def _apply_new_key(self, change: Change) -> bool:
         """Reads the ids of changed rows from their memories. Returns whether there were any."""
@@ -291,7 +295,8 @@ class Changes:
         stored = [version for version in stored if version.id not in left_behind]
         adoption = TextAdoption(self._history, self.adoption, stored, self._target.earlier.has_item)
         for change in changes:
-            adoption.adopt(change)
+            rows = possible_rows(change.document, change.rows)
+            adoption.adopt(replace(change, rows=rows) if change.is_note else change)
 
     def _plan(self, change: Change, withheld: Mapping[str, Reason] | None = None) -> None:
         change.plan = plan_rows(
@@ -398,7 +403,7 @@ class Changes:
         notes = [change for change in self.texts if change.is_note or not change.document.name]
         owners = {row.item: change for change in notes for row in change.new_rows}
         ended = [record for change in notes for record in change.ended] if owners else []
-        dropped = self._current_items(ended[:LEFTOVER_COUNT_MAX])
+        dropped = self._current_items(ended)
         for old, new in find_leftovers(list(dropped), list(owners)):
             owners[new].earlier.append((new, dropped[old]))
 

@@ -7,10 +7,11 @@ and adds another. So positions never count, and neither does a template with ano
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from difflib import SequenceMatcher
-from itertools import product
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from hive.importers.formats.numbers import readings
@@ -24,7 +25,9 @@ SIMILARITY_MIN: Final = 0.5
 """The Jaccard index of two passages' words: one of three words may be replaced."""
 SPELLING_SIMILARITY_MIN: Final = 0.85
 """One letter more than three, or one other letter among seven."""
-COMPARISON_COUNT_MAX: Final = 250_000
+COMPARISON_COUNT: Final = 250_000
+"""An edit of this many pairs is compared in full. See `_likely_pairs` for a larger one."""
+CANDIDATE_COUNT_MIN: Final = 32
 ID_DIGIT_COUNT_MIN: Final = 5
 """A number this long may identify a person. Shorter ones are mostly amounts, years or ports."""
 _LONG_NUMBER: Final = re.compile(rf"(?:\d-?){{{ID_DIGIT_COUNT_MIN}}}")
@@ -134,11 +137,11 @@ def find_leftovers(dropped: Sequence[Item], added: Sequence[Item]) -> Iterator[t
 
     The old paragraph was merged into the new one, or had a name in another spelling.
     """
-    if not 0 < len(dropped) * len(added) <= COMPARISON_COUNT_MAX:
+    if not (dropped and added):
         return
     words = {item: _Words.of(item) for item in (*dropped, *added)}
     passages = {item: Passages(item) for item in words}
-    for old, new in product(dropped, added):
+    for old, new in _likely_pairs(dropped, added, words):
         before = passages[old]
         after = passages[new]
         if before.headings and after.headings and before.headings != after.headings:
@@ -168,22 +171,45 @@ def _candidates(
 
 
 def _similar(dropped: Sequence[Item], added: Sequence[Item]) -> list[tuple[Item, Item]]:
-    """After a large edit, only paragraphs with the same headings or passage are compared."""
     words = {item: _Words.of(item) for item in (*dropped, *added)}
-    is_small = len(dropped) * len(added) <= COMPARISON_COUNT_MAX
-    groups: dict[object, tuple[list[Item], list[Item]]] = defaultdict(lambda: ([], []))
-    for side, items in enumerate((dropped, added)):
-        for item in items:
-            for key in [None] if is_small else words[item][:2]:
-                groups[key][side].append(item)
     ranks = {
         (old, new): (len(words[old].all_headings ^ words[new].all_headings), -score)
-        for olds, news in groups.values()
-        if len(olds) * len(news) <= COMPARISON_COUNT_MAX
-        for old, new in product(olds, news)
+        for old, new in _likely_pairs(dropped, added, words)
         if (score := words[old].similarity(words[new])) >= SIMILARITY_MIN
     }
     return sorted(ranks, key=ranks.__getitem__)
+
+
+def _likely_pairs(
+    dropped: Sequence[Item], added: Sequence[Item], words: Mapping[Item, _Words]
+) -> list[tuple[Item, Item]]:
+    """After a large edit, a paragraph is compared only with those that share its rarest words.
+
+    Among many with the same word, those at about the same place in the file are tried.
+    """
+    if len(dropped) * len(added) <= COMPARISON_COUNT:
+        return [(old, new) for old in dropped for new in added]
+
+    def keys_of(item: Item) -> list[object]:
+        own = words[item]
+        return [own.passage, own.all_headings, *sorted(own.passage)]
+
+    holders: dict[object, list[int]] = defaultdict(list)
+    for at, old in enumerate(dropped):
+        for key in keys_of(old):
+            holders[key].append(at)
+    count = max(CANDIDATE_COUNT_MIN, COMPARISON_COUNT // len(added))
+    pairs: set[tuple[int, int]] = set()
+    for at, new in enumerate(added):
+        rarest = sorted((holders.get(key, []) for key in keys_of(new)), key=len)
+        nearest = (_around(at * len(dropped) // len(added), found, count) for found in rarest)
+        pairs.update((old_at, at) for old_at in islice(chain.from_iterable(nearest), 2 * count))
+    return [(dropped[old_at], added[at]) for old_at, at in sorted(pairs)]
+
+
+def _around(place: int, places: list[int], count: int) -> list[int]:
+    start = max(0, min(bisect_left(places, place) - count // 2, len(places) - count))
+    return places[start : start + count]
 
 
 def _completes(old: Item, new: Item) -> bool:

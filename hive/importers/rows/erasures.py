@@ -137,7 +137,15 @@ class Erasures:
             reasons.setdefault(row.content, Reason.SAME_TEXT)
         for row, reason in self._by_matches(change, reasons):
             reasons.setdefault(row.content, reason)
-        return reasons
+        return change.hidden | reasons
+
+    def is_within(self, outline: Row, items: Sequence[Row]) -> bool:
+        """Whether each erased text or term in an outline is also found in one of its items."""
+        whole, *parts = (
+            {match["digest"] for match in matches if self._counts(match)}
+            for matches in self._lookups.matches([entry_of(x.item) for x in (outline, *items)])
+        )
+        return bool(whole) and whole <= set().union(*parts)
 
     def _by_matches(self, change: Change, known: Container[str]) -> Iterator[tuple[Row, Reason]]:
         """The rows that the node has found something erased in. It skips the `known` contents."""

@@ -1,15 +1,18 @@
 """Lets the records of a source follow their rows when its file is read in another way.
 
 For example, `--text` or a new release changes what an unchanged row is stored as. The file is then
-read in both ways, and rows on the same line are the same record. A current memory gets a new
+read in both ways, and `same_rows` pairs the results. A current memory gets a new
 version. If it was erased, has expired or was changed in hive, only the history learns the row's new
 content, so that the row stays out or keeps that change.
 """
 
 from __future__ import annotations
 
+import re
+from bisect import bisect_right
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
+from typing import Final
 
 from hive.importers.model import Document
 from hive.importers.rows.change import Change
@@ -18,17 +21,26 @@ from hive.importers.rows.identities import text_rows
 from hive.importers.rows.planning import NO_MARK, Action, Event, Record, Row, State
 from hive.importers.rows.sketches import sketch_of
 
+_ONLY_DATA: Final = re.compile(r"\S{1000,}")
+"""A piece from the middle of an embedded file."""
+
 
 def follow_rows(history: History, change: Change, previous: Document, *, may_update: bool) -> None:
     records: dict[str, list[Record]] = defaultdict(list)
     for record in history.records(change.source.id):
         if record.state not in (State.ENDED, State.RELEASED):
             records[record.last.content].append(record)
+    change.reread = {row.content for row in text_rows(previous, ())[0]} if change.is_note else set()
     id_counts = Counter(identity for identity, _ in {row[:2] for row in change.rows})
     taken = set(records)
     moved: set[str] = set()
     events = []
-    for old, row in _pairs(previous, change):
+    lost = {
+        content
+        for content, (*_, record) in records.items()
+        if record.state is not State.CURRENT or history.is_changed_in_hive(record)
+    }
+    for old, row in same_rows(previous, change, lost):
         if row.content in taken:
             continue
         taken.add(row.content)
@@ -58,8 +70,40 @@ def _as_row(record: Record, row: Row) -> Event:
     return record.last._replace(**digests, sketch=sketch_of(row))
 
 
-def _pairs(previous: Document, change: Change) -> Iterator[tuple[Row, Row]]:
-    """Each row with the one that its line was. Quotes may have joined several lines into that."""
+def same_rows(
+    previous: Document, change: Change, lost: Container[str] = ()
+) -> Iterator[tuple[Row, Row]]:
+    """Pairs of an old and a new row. If a row was several, one with a `lost` content is taken."""
+    if previous.records or change.document.records:
+        yield from _on_same_line(previous, change)
+        return
+    starts = sorted({_line_of(row) for row in change.rows}) if previous.paragraphs else []
+
+    def place_of(row: Row) -> object:
+        if starts:  # a paragraph has all that began before the next one
+            return bisect_right(starts, _line_of(row))
+        return row.identity if row.has_id else (row.item.source, row.item.title, row.item.kind)
+
+    places: dict[object, tuple[list[Row], list[Row]]] = defaultdict(lambda: ([], []))
+    for old in text_rows(previous, ())[0]:
+        if not _ONLY_DATA.fullmatch(old.passages[0] if old.passages else ""):
+            places[place_of(old)][0].append(old)
+    for row in change.rows:
+        places[place_of(row)][1].append(row)
+    for olds, rows in places.values():
+        if len(olds) == len(rows):
+            yield from zip(olds, rows, strict=True)
+        elif olds:
+            gone = next((old for old in olds if old.content in lost), None)
+            yield from ((gone or olds[min(at, len(olds) - 1)], row) for at, row in enumerate(rows))
+
+
+def _line_of(row: Row) -> int:
+    return int(row.item.source.rpartition(":")[2])
+
+
+def _on_same_line(previous: Document, change: Change) -> Iterator[tuple[Row, Row]]:
+    """Quotes may have joined several lines into one row."""
     new = _by_line(change.document, change.rows)
     for line, old in _by_line(previous, text_rows(previous, ())[0]).items():
         cells = (old[0].cells or {}).values() if previous.header else ()

@@ -80,6 +80,11 @@ class Sources:
         ids = (id for id, count in counts.most_common() if 2 * count > len(rows))
         return [source for id in ids if (source := self._history.sources[id]).kind is kind]
 
+    def has_had(self, rows: Sequence[Row]) -> set[str]:
+        """The contents among these that any source has had."""
+        self._holders_of(rows)
+        return {row.content for row in rows if row.content in self._holders}
+
     def replaced_by(self, kind: Kind, rows: Sequence[Row]) -> list[Source]:
         """The files that have left the imported folder, and had any of these rows."""
         ids = set(self._holders_of(rows))

@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from hive.errors import ConfigError
+from hive.importers.formats import markdown
 from tests.cli.memory.helpers import NOTES, texts_of
 from tests.importers.formats.helpers import MAY, texts
 
@@ -78,3 +80,78 @@ def test_a_heading_with_many_spaces_does_not_stall_the_parser(tmp_path: Path) ->
     (_, heading), (_, text) = texts_of(path)
     assert heading.split() == ["a", "b"]
     assert text.split() == ["a", "Pumps", "hum."]
+
+
+@pytest.mark.parametrize(
+    ("matter", "title", "tags", "metadata"),
+    [
+        ("title: PR #526 moves it", "PR #526 moves it", (), {}),
+        ("tags:\n  - #urgent\n  - home", "", ("urgent", "home"), {}),
+        ("tags: #a #b", "", ("a", "b"), {}),
+        ("tags: [#a, #b]\ntags: c\nTags: d", "", ("a", "b", "c"), {"Tags": "d"}),
+        ("plan: buy\nplan: sell", "", (), {"plan": ["buy", "sell"]}),
+        ("title: 1984\nrating: 10\ndone: true", "1984", (), {"rating": 10, "done": True}),
+        ("zip: 01067\nroom: '7'", "", (), {"zip": "01067", "room": "7"}),
+    ],
+)
+def test_front_matter_keeps_its_words_and_types(parsed, matter, title, tags, metadata):
+    document = parsed("a.md", f"---\n{matter}\n---\nText")
+    item = document.items[0]
+    assert (item.title, item.tags, item.as_changes()["metadata"]) == (title, tags, metadata)
+    assert not document.left_out
+
+
+def test_a_comment_in_front_matter_is_named(parsed):
+    document = parsed("a.md", "---\nlayout: post # the default\n# draft\nto: 'a # b'\n---\nText")
+    assert list(document.left_out) == [f"a.md:{at}: a comment in front matter" for at in (2, 3)]
+
+
+@pytest.mark.parametrize(
+    "matter",
+    [
+        "valid_from: 2026-05-01\nvalid_until: 2025-05-01",
+        'title: "\\ud800"',
+        "note: " + "word " * 4_000 + "end",
+        "a: &a [*a]",
+        "? [a]\n: b",
+    ],
+    ids=range(5),
+)
+def test_unusable_front_matter_is_imported_as_text(parsed, matter):
+    assert texts(parsed("a.md", f"---\n{matter}\n---\nText")) == [matter, "Text"]
+
+
+@pytest.mark.parametrize(
+    "formula", ["$$\na\n=\nb\n-\nc\n$$", "So:\n$$ a\n=\nb $$", "\\[\na\n-\nb\n\\]"]
+)
+def test_a_formula_keeps_its_signs(parsed, formula):
+    document = parsed("a.md", f"# Budget\n\n{formula}\n\nText")
+    assert texts(document) == [f"Budget\n\n{formula}", "Budget\n\nText"]
+
+
+def test_dollar_signs_hide_no_heading(parsed):
+    document = parsed("a.md", "$$ is the shell's id\n\nCost\n====\n\nMuch $$")
+    assert texts(document) == ["$$ is the shell's id", "Cost\n\nMuch $$"]
+
+
+@pytest.mark.parametrize("name", ["a.md", "a.txt"])
+@pytest.mark.parametrize("wrap", ["", "\n"])
+def test_embedded_data_is_left_out_and_named(parsed, name, wrap):
+    data = wrap.join(["QUJD" * 19] * 50 + ["QQ=="])
+    document = parsed(name, f"See ![plan](data:image/png;base64,{data}) here.\n\nText")
+    assert texts(document) == ["See ![plan](data:image/png;base64,\u2026) here.", "Text"]
+    assert document.items[1].source == f"{name}:{53 if wrap else 3}"
+    assert document.left_out == {f"embedded data in {name}": 1}
+
+
+def test_the_parser_keeps_no_token_of_a_table():
+    tokens = markdown._Tokens()
+    parser = markdown._parser(True)
+    parser.block.parse("# A\n| a | b |\n|-|-|\n" + "| 1 | 2 |\n" * 100, parser, {}, tokens)
+    assert [token.type for token in tokens] == ["heading_open", "inline"]
+
+
+@pytest.mark.parametrize("name", ["a.md", "a.txt"])
+def test_too_many_combining_marks_are_refused_with_their_line(parsed, name):
+    with pytest.raises(ConfigError, match=rf"{name}:3: .* combining marks"):
+        parsed(name, "Text\n\na" + "\u0301\u0316" * 200)

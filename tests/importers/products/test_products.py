@@ -8,6 +8,7 @@ import pytest
 from hive.errors import ConfigError
 from hive.importers import model
 from hive.importers.files import files_of, read_all
+from hive.importers.formats import markdown
 from tests.importers.products.helpers import lines
 
 CASES = Path(__file__).parents[4] / "shared/cases/agents"
@@ -133,8 +134,11 @@ def test_a_small_file_cannot_expand_without_bound(parsed, monkeypatch):
     assert texts(parsed("a.md", f"---\n{aliases}\n---\nc")) == [aliases, "c"]
     heading = "h" * 1_000
     assert texts(parsed("b.md", f"# {heading}\na")) == [heading, f"{heading[:300]}\n\na"]
+    repeated = parsed("c.md", f"---\na: {'x' * 16_000}\n---\n" + "a\n\n" * 5_000)
+    assert len(repeated.items) == 5_001
+    assert not any(item.metadata for item in repeated.items)
     with pytest.raises(ConfigError, match="times as large"):
-        parsed("c.md", f"---\na: {'x' * 16_000}\n---\n" + "a\n\n" * 5_000)
+        markdown.read(model.Document(Path(), "e.md", room=9_000), f"# {heading}\n" + "a\n\n" * 50)
     monkeypatch.setattr(model, "ITEM_COUNT_MAX", 2)
     with pytest.raises(ConfigError, match="more than 2 memories"):
         parsed("d.json", ["a", "b", "c"])
