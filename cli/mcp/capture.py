@@ -15,8 +15,8 @@ from typing import Any, Final
 from hive.batches import batched_by_size
 from hive.client.client import connect
 from hive.errors import HiveError, StateError
+from hive.node.captures.capture_failures import Capture, clear_failure, failures, record_failure
 from hive.node.ownership import require_owner
-from hive.node.projects.capture_failures import Capture, clear_failure, failures, record_failure
 from hive.node.projects.repositories import repository_of
 
 from ..common.session import Session
@@ -108,7 +108,7 @@ def _messages(session: Session, transcript: Path) -> list[dict[str, Any]]:
     from hive.importers.files import read
     from hive.importers.model import UnknownFormat
     from hive.memory.conversations import MESSAGE_KIND
-    from hive.node.projects.masking import without_credentials
+    from hive.node.captures.masking import without_credentials
 
     try:
         document = read(transcript, transcript.name)

@@ -11,7 +11,7 @@ READERS = {
     "hive/protocol/state/confirmation.py:confirm": "an unknown node must stay unconfirmed",
     "hive/node/monitoring/federation/recovery.py:unconfirmed_members": "previews `confirm`",
     "hive/node/monitoring/federation/thefts.py:_keys_of_clones": "needs clone tags",
-    "hive/node/projects/privacy.py:_capture_places": "needs capabilities",
+    "hive/node/captures/privacy.py:_capture_places": "needs capabilities",
     "hive/node/issuer/rate_limit.py:_org_counts": "counts records, not nodes",
     "hive/node/issuer/service.py:_place": "needs cells",
     "hive/node/issuer/use_tags.py:_nodes_of": "needs invite tags",

@@ -47,6 +47,7 @@ from hive.federation.requests import (
 from hive.federation.rights import NODE_QUOTA_MAX, CoOwnership, Rights, read_grant
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks
+from hive.node.captures.privacy import exposure_warnings
 from hive.node.clocks import now_ms
 from hive.node.home import require_org
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
@@ -55,7 +56,6 @@ from hive.node.node import Node
 from hive.node.orgs.survey import Located
 from hive.node.placement import CELL, ZONE, require_place
 from hive.node.presentation.views import View
-from hive.node.projects.privacy import exposure_warnings
 from hive.node.standbys.kinds.org_requests import OrgRequests
 from hive.node.trust import signing
 from hive.node.trust.servers import server_in

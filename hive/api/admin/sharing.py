@@ -35,6 +35,7 @@ from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS, UNNAMED_ORG, Project
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.sharing import Facts, bind, state_of, stop
+from hive.node.captures.privacy import exposure_warnings
 from hive.node.concurrency.waiting import until
 from hive.node.home import require_record_name
 from hive.node.issuer.own_machines import personal_namespace
@@ -49,7 +50,6 @@ from hive.node.projects.continuation import (
 )
 from hive.node.projects.partners import mark_move, moves_from
 from hive.node.projects.planning import own_entries
-from hive.node.projects.privacy import exposure_warnings
 from hive.node.projects.project_table import ProjectEntry
 from hive.node.standbys.kinds.org_requests import OrgRequests
 from hive.node.standbys.kinds.projects import ProjectChoices

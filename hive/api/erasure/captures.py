@@ -6,9 +6,9 @@ import trio
 
 from hive.memory.erasure.terms import Term
 from hive.memory.projects import CONVERSATIONS
+from hive.node.captures.capture_failures import erase_matching, failures_matching
 from hive.node.inventory.items import ErasedNames
 from hive.node.node import Node
-from hive.node.projects.capture_failures import erase_matching, failures_matching
 from hive.trust.capability import covers_namespace
 
 

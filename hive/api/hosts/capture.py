@@ -23,14 +23,14 @@ from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.deltas.bodies import TEXT_BYTES_MAX, ForgetBody
 from hive.memory.deltas.delta import Header
 from hive.memory.projects import Project
+from hive.node.captures import capture_history as history
+from hive.node.captures import capture_marks
+from hive.node.captures.masking import masked, masked_words, without_credentials
+from hive.node.captures.privacy import require_private
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.node import Node
 from hive.node.postponed import Feature
-from hive.node.projects import capture_history as history
-from hive.node.projects import capture_marks
-from hive.node.projects.masking import masked, masked_words, without_credentials
 from hive.node.projects.off_periods import said_while_off
-from hive.node.projects.privacy import require_private
 from hive.protocol.ports import PutMeta
 from hive.wire.ids import DeltaId, Digest, RecordId
 

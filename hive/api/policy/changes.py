@@ -13,7 +13,7 @@ from hive.api.governance import can_enable_solo
 from hive.federation.file import newest, orgs_of
 from hive.memory.durability import copies_needed
 from hive.node import clocks
-from hive.node.projects.privacy import exposure_warnings
+from hive.node.captures.privacy import exposure_warnings
 from hive.node.runtime.queries.aggregator import INSTALL_HINT, has_opendp
 from hive.policy import dead_rules
 from hive.policy.actions import Proposal, approver_of

@@ -17,6 +17,7 @@ from hive.graph.life_cycle.lives import ALL, LifeReader
 from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import origins_of
 from hive.node.approvals.held_review import HeldReview, Reviewing
+from hive.node.captures import capture_history
 from hive.node.coordination.claim_names import ClaimNames
 from hive.node.erasure.places import Place, Places
 from hive.node.home import Home
@@ -25,7 +26,6 @@ from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import meta_that_is
 from hive.node.outbox.families import Families
 from hive.node.outbox.queue import Outbox
-from hive.node.projects import capture_history
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.storage.pool_state import STATE_META, TABLE_FILE
 from hive.node.storage.services import StorageServices

@@ -381,8 +381,7 @@ def _opened(invite: Invite, reply: EnrolmentReply) -> EnrolmentAnswer:
         _require_unexpired(invite)
         raise NotPermitted(
             "the inviting node refused: it does not know the invite",
-            hint="ask for a new invite. A restored node forgets its invites, and releases before "
-            "0.6 give this answer for one that was already used or replaced",
+            hint="ask for a new invite. A restored node forgets its invites",
         )
     answer = open_answer(invite.secret, reply.sealed)
     if answer.refusal:

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from hive.memory.conversations import is_conversations
+from hive.node.captures.capture_marks import DESTINATIONS_META, MARK_META, mark_of
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.presentation.views import content_in, log_of
-from hive.node.projects.capture_marks import DESTINATIONS_META, MARK_META, mark_of
 from hive.protocol.ports import PutMeta, StoreReader
 from hive.store.import_history import marks_file
 

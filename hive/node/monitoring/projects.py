@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Final
 
 from hive.memory.sharing import State, pause_cause, pause_remedy, project_in, state_of
+from hive.node.captures.capture_failures import FOLDER, failures
 from hive.node.node import Node
 from hive.node.projects.aliases import alias_notice, hidden_namespaces, real_namespace
 from hive.node.projects.bindings import facts_of
-from hive.node.projects.capture_failures import FOLDER, failures
 from hive.node.reporting.findings import Code, Finding
 
 _AWAIT_REMEDY: Final = "Start the machines that it waits for. The pause then ends by itself."

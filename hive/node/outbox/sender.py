@@ -32,6 +32,8 @@ from hive.memory.reissue import first_signed_ms, reissue_draft
 from hive.node import clocks
 from hive.node.approvals.held_review import Reviewing
 from hive.node.approvals.pending_writes import request_approval
+from hive.node.captures.capture_history import is_captured
+from hive.node.captures.privacy import require_private
 from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.facades.network import Network
 from hive.node.memories.admission import (
@@ -42,8 +44,6 @@ from hive.node.memories.admission import (
     require_open,
 )
 from hive.node.outbox.queue import FORGOTTEN_CONFLICT, Outbox
-from hive.node.projects.capture_history import is_captured
-from hive.node.projects.privacy import require_private
 from hive.protocol import refusals
 from hive.protocol.commands import Author, Declined, Refetch
 from hive.protocol.durability.commands import CheckWrite

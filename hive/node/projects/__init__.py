@@ -1,2 +1,2 @@
-"""A node's projects: which repository is which, its captured conversations, and the relocation
-that keeps its memories whole when it starts, stops or resumes sharing."""
+"""A node's projects: which repository has which, and the relocation that keeps a project's
+memories whole when it starts, stops or resumes sharing."""

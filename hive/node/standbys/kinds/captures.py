@@ -6,9 +6,9 @@ import json
 from collections.abc import Sequence
 
 from hive.memory.projects import Project
+from hive.node.captures.capture_history import ENTRY_META
+from hive.node.captures.capture_marks import DESTINATIONS_META
 from hive.node.postponed import Feature
-from hive.node.projects.capture_history import ENTRY_META
-from hive.node.projects.capture_marks import DESTINATIONS_META
 from hive.node.standbys.kind import Row
 from hive.node.standbys.kinds.base import MetaKind, SharingNode, canonical_json
 from hive.node.standbys.kinds.residency import Residency

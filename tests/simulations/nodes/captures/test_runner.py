@@ -17,7 +17,7 @@ CHECKS = {
     "node.outbox.sender.require_private": ("P15", "acme-2 offline", CAPTURE, f"{SHARE}owner"),
     "api.policy.changes.exposure_warnings": ("P15", CAPTURE, f"{SHARE}holders"),
     "api.admin.orgs.exposure_warnings": ("P15", CAPTURE, f"{SHARE}owner"),
-    "node.projects.capture_history.copies_of": (
+    "node.captures.capture_history.copies_of": (
         *("P11", CAPTURE, "acme-2 erase-subject about=Mara"),
         "acme-2 capture project=shop about=Ivor",
     ),

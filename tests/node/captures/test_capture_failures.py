@@ -1,6 +1,6 @@
 import pytest
 
-from hive.node.projects.capture_failures import LOG_FILE, Capture, failures, record_failure
+from hive.node.captures.capture_failures import LOG_FILE, Capture, failures, record_failure
 
 pytestmark = pytest.mark.integration
 

@@ -1,6 +1,6 @@
 import pytest
 
-from hive.node.projects.masking import masked
+from hive.node.captures.masking import masked
 
 
 @pytest.mark.parametrize(
