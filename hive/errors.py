@@ -210,8 +210,8 @@ class LineError(ConfigError):
 NOT_CURRENT = "This answer may be outdated."
 """The start of a warning, which goes on with the cause."""
 DAMAGED_HINT = (
-    "run `hive repair`, which fetches what is damaged from peers; without peers, stop the node and "
-    "run `hive restore BACKUP`"
+    "run `hive repair`, which keeps what is intact and fetches the rest from peers, or from a "
+    "backup with `--from BACKUP`"
 )
 REBUILD_HINT = "stop the node with `hive down`, then run `hive repair` to rebuild the store"
 

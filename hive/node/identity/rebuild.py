@@ -68,7 +68,7 @@ DEADLINE_S: Final = 5
 FIRST_AGENT: Final = "me"
 NO_PEER_HINT: Final = (
     "start another node of the federation and repeat this, if necessary with `--peer HOST:PORT`; "
-    "or restore a backup with `hive restore BACKUP`"
+    "without one, pass `--from BACKUP`, and only if that fails too, run `hive restore BACKUP`"
 )
 
 

@@ -10,9 +10,10 @@ import struct
 from pathlib import Path
 from typing import BinaryIO, Final
 
-from lmdb.verify import VerifyError, verify
+from lmdb.verify import VerifyError
 
 from hive.errors import DAMAGED_HINT, StoreDamaged
+from hive.store.lmdb.page_walk import PageWalk
 
 MARKER_FILE: Final = "hive.store"
 WALK_BYTES_MAX: Final = 2 << 20
@@ -32,7 +33,7 @@ def require_sound_file(path: Path, *, was_killed: bool) -> None:
                 _require_whole(path, size, file)
     except FileNotFoundError:
         size = 0
-    except (OSError, struct.error) as error:
+    except (VerifyError, OSError, struct.error) as error:
         raise StoreDamaged(f"{path} cannot be read: {error}", hint=DAMAGED_HINT) from None
     marker = path.with_name(MARKER_FILE)
     if size == 0 and marker.exists():
@@ -44,7 +45,8 @@ def require_sound_file(path: Path, *, was_killed: bool) -> None:
 def require_sound_pages(path: Path) -> None:
     """Walks every page in use, without LMDB; some 50 MB a second."""
     try:
-        findings = verify(str(path), subdir=False)  # type: ignore[no-untyped-call]
+        with path.open("rb") as file:
+            findings = PageWalk(file).findings()
     except (VerifyError, OSError, struct.error) as error:
         raise StoreDamaged(f"{path} is damaged: {error}", hint=DAMAGED_HINT) from None
     if findings:
@@ -67,7 +69,7 @@ def _require_whole(path: Path, size: int, file: BinaryIO) -> None:
         raise StoreDamaged(f"{path} is not a hive store: not an LMDB file", hint=DAMAGED_HINT)
     _, _, page_bytes, last_page, _ = max(first, second, key=lambda meta: int(meta[-1]))
     wanted = (last_page + 1) * page_bytes
-    if size < wanted:
+    if size < wanted and not PageWalk(file).lacks_only_free_pages():
         raise StoreDamaged(
             f"{path} is truncated: found {size} of {wanted} bytes", hint=DAMAGED_HINT
         )

@@ -299,7 +299,7 @@ class CutOffEntries:
         return value
 
     def put(self, key: bytes, value: bytes) -> None:
-        self.txn.put(_CUT_OFF_PREFIX + key, value, db=self.tables.meta)
+        overwrite(self.txn, self.tables.meta, _CUT_OFF_PREFIX + key, value)
 
     def delete(self, key: bytes) -> None:
         self.txn.delete(_CUT_OFF_PREFIX + key, db=self.tables.meta)
@@ -310,6 +310,15 @@ class CutOffEntries:
         while is_there and cursor.key().startswith(_CUT_OFF_PREFIX):
             yield cursor.key()[len(_CUT_OFF_PREFIX) :]
             is_there = cursor.next()
+
+
+def overwrite(txn: Transaction, table: object, key: bytes, value: bytes) -> None:
+    """Replaces a value that may be large by one that may be smaller.
+
+    After a plain `put`, the new value would keep all the pages of an old one from this transaction.
+    """
+    txn.delete(key, db=table)
+    txn.put(key, value, db=table)
 
 
 def under(txn: Transaction, table: Any, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:

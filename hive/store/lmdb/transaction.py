@@ -54,6 +54,7 @@ from hive.store.lmdb.schema import (
     load_counters,
     meta_key,
     number_key,
+    overwrite,
     pack_forget,
     pack_fork,
     pack_head,
@@ -186,7 +187,7 @@ class WriteTransaction:
                 )
                 self._put(write.id, pack_fork(fork), self._tables.forks, is_new=True)
             case PutMeta():
-                self._put(meta_key(write.name), write.value, self._tables.meta)
+                overwrite(self._txn, self._tables.meta, meta_key(write.name), write.value)
             case DropMeta():
                 self._delete(meta_key(write.name), self._tables.meta)
             case _:
@@ -304,6 +305,7 @@ class WriteTransaction:
         if is_pack(place.value):
             unfold(self._txn, tables, rows, self._ids)
             self._forget_count = self._txn.stat(tables.forgets)["entries"]
+        self._delete(number_key(place.first_row), tables.log)  # see `overwrite`
         for held in rows:
             key, delta = number_key(held.row), held.delta
             known = self._chain(delta.header.chain)
@@ -528,7 +530,7 @@ class WriteTransaction:
     def _put_record(self, write: PutRecord) -> None:
         order = self._get(write.id, self._tables.record_ids)
         if order is not None and write.is_repair:
-            self._put(order, write.envelope, self._tables.records)
+            overwrite(self._txn, self._tables.records, order, write.envelope)
         elif order is None:
             self._counters.record += 1
             order = number_key(self._counters.record)

@@ -4,11 +4,16 @@ import os
 from pathlib import Path
 
 import pytest
+from lmdb.verify import verify
 
-from hive.protocol.ports import PutMeta
+from hive.memory.deltas.log import head_after
+from hive.memory.deltas.run import joined
+from hive.protocol.ports import DropMeta, PutMeta, PutRun
 from hive.store.lmdb.integrity import WALK_BYTES_MAX
-from hive.store.lmdb.store import LmdbStore
+from hive.store.lmdb.schema import meta_key
+from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig, open_environment
 from tests.store.lmdb.helpers import filled, refusal_of
+from tests.support.store.store_deltas import chain_of, forgetting
 
 
 def test_a_truncated_file_is_refused_before_it_is_mapped(tmp_path: Path) -> None:
@@ -57,3 +62,54 @@ def test_a_corrupted_page_is_detected_at_open(tmp_path: Path, page: int) -> None
         file.seek(page * 4_096)
         file.write(b"\xa5" * 512)
     assert "damaged" in str(refusal_of(tmp_path))
+
+
+def with_spare_pages(folder: Path) -> Path:
+    """A store with a small value in the ten overflow pages of a larger one."""
+    LmdbStore(folder).close()
+    env, tables = open_environment(folder, LmdbStoreConfig())
+    with env, env.begin(write=True) as txn:
+        txn.put(meta_key("note"), bytes(40_000), db=tables.meta)
+        txn.put(meta_key("note"), b"a small value", db=tables.meta)
+    assert "mp_pages" in verify(str(folder))[0]
+    return folder / "data.mdb"
+
+
+def test_a_value_in_more_pages_than_it_needs_is_no_damage(tmp_path: Path) -> None:
+    with_spare_pages(tmp_path)
+    with LmdbStore(tmp_path) as store:
+        assert store.meta("note") == b"a small value"
+        store.apply([DropMeta("note")])
+    assert verify(str(tmp_path)) == []
+
+
+@pytest.mark.parametrize("page_count", [0, 9, 11, 2**31])
+def test_a_false_count_of_overflow_pages_is_damage(tmp_path: Path, page_count: int) -> None:
+    data = with_spare_pages(tmp_path)
+    with data.open("r+b") as file:
+        file.seek(file.read().index(b"a small value") - 4)
+        file.write(page_count.to_bytes(4, "little"))
+    assert "damaged" in str(refusal_of(tmp_path))
+
+
+def test_overwriting_within_a_transaction_leaves_no_spare_pages(tmp_path: Path) -> None:
+    deltas = chain_of(64, together=64)
+    with LmdbStore(tmp_path) as store:
+        notes = [PutMeta("note", bytes(40_000)), PutMeta("note", b"small")]
+        forget = forgetting([deltas[0].id], head_after(deltas[-1]))
+        store.apply([PutRun(joined(deltas)), *forget, *notes])
+    assert verify(str(tmp_path)) == []
+
+
+def test_a_file_that_ends_before_its_last_free_pages_is_not_truncated(tmp_path: Path) -> None:
+    with LmdbStore(tmp_path) as store:
+        for size in (90_000, 1, 2, 3, 4):  # LMDB then has free pages to reuse
+            store.apply([PutMeta("note", bytes(size))])
+        store.apply([PutMeta("note", bytes(400_000)), PutMeta("note", b"small")])
+    env, _ = open_environment(tmp_path, LmdbStoreConfig(), is_readonly=True)
+    with env:
+        assert (tmp_path / "data.mdb").stat().st_size < env.info()["last_pgno"] * 4_096
+    with LmdbStore(tmp_path) as store:
+        assert store.meta("note") == b"small"
+        store.apply([PutMeta("note", bytes(300_000))])
+    assert verify(str(tmp_path)) == []
