@@ -23,19 +23,23 @@ TRANSACTION_COUNT = 6
 def transactions(seed):
     """Yields the batches of each transaction, and the body that each memory has afterwards."""
     random, head, bodies = Stream(b"%d" % seed, "batches"), None, {}
+
+    def pick(items):
+        return items[random.below(len(items))]
+
     for number in range(1, TRANSACTION_COUNT + 1):
         batches = []
         for _ in range(1 + random.below(3)):
             count = 2 + random.below(39)
-            texts = [f"{random.bits(60):x}" * random.choice((1, 8, 50)) for _ in range(count)]
+            texts = [f"{random.bits(60):x}" * pick((1, 8, 50)) for _ in range(count)]
             deltas = signed(list(map(memory, texts)), head)
             bodies |= {delta.id: delta.body for delta in deltas}
-            targets = {random.choice(deltas).id: b"", random.choice(list(bodies)): b""}
+            targets = {pick(deltas).id: b"", pick(list(bodies)): b""}
             bodies |= targets
             forget = forgetting(list(targets), head_after(deltas[-1]))
             head = head_after(forget[0].delta)
-            note = [PutMeta("note", bytes(random.choice((9, 9_000, 90_000))))]
-            batches += [[PutRun(joined(deltas))], forget, random.choice((note, [DropMeta("note")]))]
+            note = [PutMeta("note", bytes(pick((9, 9_000, 90_000))))]
+            batches += [[PutRun(joined(deltas))], forget, pick((note, [DropMeta("note")]))]
         yield [*batches, [PutMeta("transaction", b"%d" % number)]], dict(bodies)
 
 
