@@ -225,6 +225,7 @@ class PolicyTable:
         "is_incomplete",
         "is_syncing",
         "last_reset",
+        "other_branch",
         "prefixes",
         "protocol",
         "retired",
@@ -261,6 +262,8 @@ class PolicyTable:
         """The same, on a node that had policies before: its data may lack their protection."""
         self.last_reset = last_reset
         """None if the log was never reset, and while it is being fetched."""
+        self.other_branch: PolicyTable | None = None
+        """While the log is forked: the other branch's policies, which also restrict reads."""
         self.versions: tuple[Version, ...] = ()
         self._removed: dict[int, Version] = {}
         self._is_review_interrupted = False
@@ -285,6 +288,14 @@ class PolicyTable:
         active = (each.policy for each in self.versions if each.activated_at_ms)
         self.retired = self.retired | {each.namespace: None for each in active if each.retired}
         self.revision += 1
+
+    def set_other_branch(self, table: PolicyTable | None) -> None:
+        self.other_branch = table
+        self.revision += 1
+
+    def of_other_branch(self, namespace: str) -> NamespacePolicy:
+        """Like `of`; falsy unless the log is forked."""
+        return self.other_branch.of(namespace) if self.other_branch else UNGOVERNED
 
     def retire(self, prefixes: Iterable[str]) -> None:
         """Adds the prefixes for which this node has a tombstone."""

@@ -285,6 +285,11 @@ async def governance_draft(
 async def _prepare_reset(call: Call) -> None:
     """A reset drops the entries that this node lacks, so it first fetches those that it can."""
     await follow_archived_log(call)
+    if lost := _policies_of_other_branch(call):
+        call.warnings.append(
+            "the log has forked, and a reset drops the other branch's policies of "
+            f"{listed_names(lost)}. Propose them again first, or their read rules end"
+        )
     if await _is_available(call):  # brings this node level with the voters that still answer
         return
     if absent := absent_holders(call.node):
@@ -293,6 +298,17 @@ async def _prepare_reset(call: Call) -> None:
             "know, and writes under those are hidden until `hive cut-off restore`. Start them and "
             "this node first"
         )
+
+
+def _policies_of_other_branch(call: Call) -> list[str]:
+    """The namespaces whose policy in the other branch of a forked log is not active here."""
+    policies = call.node.access.policies
+    others = policies.other_branch.versions if policies.other_branch else ()
+    return [
+        policy.namespace
+        for policy in (version.policy for version in others)
+        if policy.source not in policies.of(policy.namespace).active.values("source")
+    ]
 
 
 @operation(destructive=True, cost=Cost.ANSWER)

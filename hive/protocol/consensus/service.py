@@ -149,6 +149,7 @@ class Governance(Component):
     def recover(self, now: Now) -> None:
         self.log.stored.recover()
         if self.log.is_enabled:
+            self.log.sync.forks.recover()
             self.anchoring.index.recover()
             self.anchoring.roots.index.recover()
 

@@ -11,11 +11,11 @@ from functools import cached_property
 from typing import Final
 
 from hive.errors import LocalError, MalformedFrame, ProtocolViolation, StateError
-from hive.protocol.certified_log.certificates import verify_certificate
 from hive.protocol.certified_log.charter import VOTERS, SignedCharter, verify_charter
 from hive.protocol.certified_log.entries import Certified
 from hive.protocol.certified_log.ledger import Ledger
 from hive.protocol.certified_log.storage import Storage
+from hive.protocol.consensus.forks import Forks
 from hive.protocol.consensus.history import checkpoint as trusted
 from hive.protocol.consensus.history.pruning import Pruner
 from hive.protocol.consensus.history.transfer import Chunk, Package, Transfer, WantChunk
@@ -65,8 +65,7 @@ class Sync:
         self.has_heard = False
         """Whether any peer has reported its log position since this node started."""
         self._highest_claim = (0, 0)
-        self.forked_at = 0
-        """An index at which the voters certified another entry than this node holds, or 0."""
+        self.forks = Forks(core, storage, ledger)
 
     @property
     def _position(self) -> tuple[int, int]:
@@ -193,7 +192,7 @@ class Sync:
                 "the charter was signed by retired root keys", hint="make a new charter"
             )
         self._contradicting.clear()
-        self.forked_at = 0
+        self.forks.reset()
         ledger.adopt(signed)
 
     def receive(self, sender: PeerId, message: Update | Fetch | InstallSnapshot) -> None:
@@ -232,7 +231,11 @@ class Sync:
     def _install(self, sender: PeerId, snapshot: InstallSnapshot | Package) -> None:
         if invited := self.awaited_checkpoint:
             invited.check(snapshot.milestones, snapshot.checkpoint.entry)
+        generation, index = self._position
+        was_current, policies = self._ledger.is_current, self._core.policies.versions
         self._ledger.install(snapshot.milestones, snapshot.checkpoint, snapshot.state)
+        if was_current and generation == self._ledger.generation:
+            self.forks.snapshot_installed(index, policies)
         self.heard(sender, self._ledger.generation, self._ledger.index + 1)
 
     def _update(self, sender: PeerId, update: Update) -> None:
@@ -250,6 +253,7 @@ class Sync:
             return
         if ledger.charter is not None:
             self._reported[sender] = update.generation, update.index
+        self.forks.received(sender, update)
         first = ledger.position.first
         for certified in update.entries:
             self._take(sender, certified)
@@ -266,9 +270,6 @@ class Sync:
             if entry.previous != ledger.head and ledger.index and not ledger.is_current:
                 self._suspect_own_branch(sender)
             else:
-                if entry.previous != ledger.head and entry.generation == ledger.generation:
-                    verify_certificate(certified, ledger.governing, self._core.trust)
-                    self.forked_at = ledger.index
                 ledger.append(certified)
         elif 0 < entry.index == ledger.position.first - 1 and self.is_backfilling:
             ledger.backfill(certified)

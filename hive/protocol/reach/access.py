@@ -80,7 +80,9 @@ class ReadAccess:
 
     def _boundaries(self, reader: Reader) -> list[str]:
         core = self.core
+        other_branch = core.policies.other_branch
         return [
+            *(other_branch.prefixes if other_branch else ()),
             *core.access.holders.prefixes(reader.agent.org),
             *core.access.rules.holder_prefixes(),
             *core.access.rules.region_prefixes(),

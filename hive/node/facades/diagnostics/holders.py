@@ -43,11 +43,12 @@ def findings(peer: Peer) -> list[Finding]:
 def fork_findings(peer: Peer) -> list[Finding]:
     """The part of `findings` that does not read the store."""
     found = []
-    if index := peer.governance.log.sync.forked_at:
+    if index := peer.governance.log.sync.forks.other.index:
         found.append(
             Code.GOVERNANCE_FORKED.finding(
                 "The voters certified two different logs, as happens when the only voter is "
-                "reverted to a snapshot. Nodes on the other branch cannot write under a policy.",
+                "reverted to a snapshot. Nodes on the other branch cannot write under a policy. "
+                "Agents here read only what the policies of both branches allow.",
                 "Run `hive governance reset` on the voter, then repeat the policy changes that "
                 "its log lacks.",
                 f"the logs differ at entry {index}",
