@@ -284,8 +284,7 @@ def _described(plan: Plan, switch: Switch, network: NodeConfig, *, is_brief: boo
     if not survey["is_personal"]:
         lines.append(
             f"Only what {survey['org']} wrote moves, as far as this node holds it. Other "
-            f"organisations' entries ({survey['foreign_count']:,}) are deleted here. Policies, "
-            "including their limits on reading, do not move."
+            f"organisations' entries ({survey['foreign_count']:,}) are deleted here."
         )
     if lost := survey.get("dropped"):
         lines += ["These are dropped:", *(f"  {each}" for each in lost)]

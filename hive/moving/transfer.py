@@ -1,4 +1,4 @@
-"""Fills the new home from the old one: settings, agents, tokens, memories and the originals."""
+"""Fills the new home from the old one: settings, agents, memories, policies and the originals."""
 
 from __future__ import annotations
 
@@ -28,6 +28,7 @@ from hive.moving.copying import Copier
 from hive.moving.import_history import rename_import_history
 from hive.moving.merging import fit_to_organisation
 from hive.moving.plan import Plan, shared_error
+from hive.moving.policies import MovedPolicies
 from hive.moving.revocations import (
     CarriedRevocations,
     carry_revocations,
@@ -101,8 +102,10 @@ async def transfer(
                 entries = await _with_missed(old, new, plan, entries)
                 plan, entries, left = await _without_revoked(old, new, plan, entries)
                 copier = Copier(old, new, plan, entries)
+            policies = MovedPolicies(old, new, plan)
             await copier.require_allowed()
             copier.require_retained()
+            await policies.restrict_reads()
             switch.fix_destination(plan.into)
             unknown = await carry_revocations(old, new, plan)
             plan.unknown_revocations = unknown if plan.is_following else []
@@ -111,6 +114,7 @@ async def transfer(
                 await copier.run(advance)
             await copier.wait_until_durable()
             copier.require_retained()  # a policy may have arrived meanwhile
+            await policies.restrict_all()
             agents = {
                 each["inception"]: find_agent(new, each["name"]).hex()
                 for each in plan.survey["agents"]

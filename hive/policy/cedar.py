@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import cache, lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -135,6 +135,32 @@ def validate(text: str, namespace: str, first_line: int = 1) -> None:
 def namespaces_named(text: str) -> list[str]:
     """The namespaces that the rules mention; raises `PolicyError`."""
     return [name for rule in split_rules(text) for name in _namespaces_in(parse_rule(rule))]
+
+
+def with_new_names(rule: str, namespace: Callable[[str], str], org: tuple[str, str]) -> str:
+    """A rule with other names for its namespaces, and for the organisation `org`: old, then new.
+
+    `namespace` gets each string that may be a namespace or a pattern, and returns others unchanged.
+    """
+    matches = [match for match in _TOKEN.finditer(rule) if not match[0].startswith("//")]
+    tokens = [match[0] for match in matches]
+    spelled = " ".join(tokens)
+    for position in reversed([n for n, token in enumerate(tokens) if token.startswith('"')]):
+        text, before = tokens[position][1:-1], tokens[max(0, position - 3) : position]
+        is_entity = before[-1:] == ["::"]
+        is_beside_org = "org" in (*before[:1], *tokens[position + 5 : position + 6])  # `==` is two
+        names_namespace = "resource . name" in spelled and not is_beside_org
+        if before[:1] == ["@"]:
+            continue
+        if before[-2] == "Namespace" if is_entity else names_namespace and namespace(text) != text:
+            text = namespace(text)
+        elif is_entity and before[-2] in ("Org", "Agent") and text.partition("/")[0] == org[0]:
+            text = org[1] + text.removeprefix(org[0])
+        elif not is_entity and ". org" in spelled and text == org[0]:
+            text = org[1]
+        match = matches[position]
+        rule = f'{rule[: match.start()]}"{text}"{rule[match.end() :]}'
+    return rule
 
 
 def parse_rule(rule: Rule) -> Any:

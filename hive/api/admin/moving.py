@@ -39,6 +39,9 @@ from hive.trust.records import RootRecord
 from hive.wire.ids import DeltaId
 
 AGENT_PAGE_COUNT: Final = 1_000
+DROPPED_GOVERNANCE: Final = (
+    "The governance log, and policies' grants, durability and coordination; their restrictions move"
+)
 
 
 class Survey(TypedDict):
@@ -79,8 +82,10 @@ async def survey_of(node: Node, entries: OwnEntries) -> Survey:
     own, issuer = node.trust.recalled(node.own.record), node.identity.issuer_service
     counts = Counter(namespace for _, namespace, _ in moving)
     dropped = lost_in_move(node.home.path, node.store)
-    if GOVERNANCE_LOG in dropped and not node.governance.is_enabled:
-        dropped.remove(GOVERNANCE_LOG)  # a home without a log can have an old charter there
+    if GOVERNANCE_LOG in dropped:
+        dropped.remove(GOVERNANCE_LOG)
+    if node.governance.is_enabled:
+        dropped.append(DROPPED_GOVERNANCE)
     return Survey(
         owned=list(dict.fromkeys(name for each in orgs for name in each.namespaces)),
         namespaces=dict(counts),

@@ -6,6 +6,7 @@ runs on those copies at the end, so the rest of the script and its checks lose n
 
 from __future__ import annotations
 
+import json
 from collections.abc import Container, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import fields, replace
@@ -21,7 +22,7 @@ from ..disk import Image
 from ..machine import Machine
 from ..reference.model import Holdings, Model, Write
 from ..reference.ordered_keys import Key
-from ..script import agent_name
+from ..script import RESTRICTED, agent_name
 from ..session import Session
 from .proofs import markers_in
 from .reads import PAGE_COUNT
@@ -49,6 +50,7 @@ class Moves:
         self._key_values: dict[Write, bool | None] = {}
         """Whether each version of a coordinated key was its value; None if that was not known."""
         self._has_revocations = False
+        self._had_residency = False
 
     def retake_disks(self) -> None:
         """After a hand-over, the images are those of a machine that no longer has its name."""
@@ -59,6 +61,7 @@ class Moves:
         session, keys = self._session, self._session.keys
         nodes = sorted(self._moved, key=lambda each: each != first)
         self._images = {each: self._world.machines[each].home.image() for each in nodes}
+        self._had_residency = self._knows_residency(nodes[0])
         self._has_revocations = any(
             agent_name("temp", each) in self._revoked for each in self._moved
         )
@@ -68,6 +71,10 @@ class Moves:
             if key := keys.key_of(each):
                 is_value = keys.candidates(key) == {each.original}
                 self._key_values[each] = is_value if self._is_evident(key) else None
+
+    def _knows_residency(self, node: str) -> bool:
+        is_current = self._session.is_calm and node in self._world.running
+        return is_current and self._world.node(node).access.policies.of(RESTRICTED).sets_residency
 
     def _is_evident(self, key: Key) -> bool:
         """Whether the stored versions show a key's value. The move cannot ask the orderer."""
@@ -94,12 +101,28 @@ class Moves:
             return
         first, *others = (world.machines[each] for each in self._images)
         await homes.found_and_move(first)
+        await self._check_and_lift_policies(first.name)
         for machine in others:
             await homes.follow(first, machine)
         await world.advance(SWEEP_S)
         await world.settle()
         await self._check(held[0], held[-1])
         session.report.counts["moves"] += 1
+
+    async def _check_and_lift_policies(self, node: str) -> None:
+        """The organisation's restrictions outlive the move. The operator then lifts the write
+        rules, which would refuse what only the following node has."""
+        session, policies = self._session, self._world.node(node).access.policies
+        if self._had_residency:
+            session.expect(
+                "P7", node, "regions after a move", bool(policies.of(RESTRICTED).regions), True
+            )
+        for name in policies.prefixes:
+            policy = policies.of(name).active.policies[-1]
+            if policy.rules or policy.approval:
+                regions = f"regions = {json.dumps(policy.regions)}" if policy.regions else ""
+                source = f'namespace = "{name}"\n{regions}'
+                await session.call(node, "policy_propose", source=source, approve=True)
 
     async def _put_back(self, node: str, image: Image) -> Holdings | None:
         """Returns the organisation's writes on that disk; None if it cannot move."""
