@@ -5,6 +5,10 @@ its ids page by page to one holder and sends what that one lacks. It erases a na
 the holder has reported every page durable. A node of the same organisation is used if one
 qualifies.
 
+Cut-off entries are in no log. The node offers their ids in the same way, to the holders in turn,
+and erases each entry that one of them has. It sends none: `recovery.branches` lets their authors'
+organisation fetch them.
+
 Two nodes never each rely on the other's copy. A node confirms only a namespace that it may hold
 itself, and both must be in the same policy epoch. A setting changes only with a restart, which
 discards all confirmations.
@@ -14,7 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import field
-from typing import Annotated, Final
+from typing import Annotated, Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head, Held, State
@@ -26,13 +30,21 @@ from hive.protocol.limits.requests import Pins
 from hive.protocol.machine import Token
 from hive.protocol.messages import IDS_PER_CHECK, Deltas
 from hive.protocol.persistence.write_queue import WriteQueue
-from hive.protocol.ports import Truncate
+from hive.protocol.ports import DropCutOff, Position, Truncate
 from hive.protocol.refusals import Refusal
 from hive.protocol.roster.members import ListedNodes, Member
 from hive.protocol.roster.nodes import NodeRoster
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
-from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, DeltaId, Digest, PeerId, peer_id
+from hive.wire.ids import (
+    DIGEST_BYTES,
+    NAMESPACE_BYTES_MAX,
+    DeltaId,
+    Digest,
+    PeerId,
+    RecordId,
+    peer_id,
+)
 from hive.wire.schema import Record, record
 
 PAGE_COUNT: Final = 128
@@ -89,6 +101,11 @@ class Transfer:
     """Delays the repetition of an unanswered offer."""
 
 
+class _CutOffOffer(NamedTuple):
+    peer: PeerId
+    offer: Offer
+
+
 def peer_of(member: Member) -> PeerId:
     """The peer id of a node on the roster."""
     return peer_id(member.node, member.org)
@@ -119,6 +136,12 @@ class Handover(Component):
         self._revision = core.policies.revision
         self._review_at_us = 0
         self._round_at_us = 0
+        self._cut_off_offers: list[_CutOffOffer] = []
+        self._cut_off_after: Position | None = None
+        self._cut_off_at_us = 0
+        self._cut_off_pass = 0
+        self._cut_off_link = object()
+        """The owner of the pins for these offers."""
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -136,7 +159,7 @@ class Handover(Component):
             self._revision = policies.revision
             self._review_at_us = now_us + REVIEW_US
             self.review(now)
-        return self.advance(now)
+        return [*self.advance(now), *self._offer_cut_offs(now)]
 
     def holders(self, namespace: str, now: Now) -> list[Member]:
         """The other live nodes that may hold a namespace, in ring order after this node."""
@@ -190,18 +213,18 @@ class Handover(Component):
         chains = dict.fromkeys(each.chain for each in listed if each.namespace == namespace)
         return [head for chain in chains if (head := pending.head(chain))]
 
-    def _may_send(self, namespace: str, transfer: Transfer, peer: PeerId) -> bool:
+    def _may_send(self, namespace: str, epoch: int, peer: PeerId) -> bool:
         """`may_hold`, except that this node's organisation need not be a holder any more."""
         core = self.core
         is_holder = core.contacts.org_of(peer) in core.access.holders.of(namespace)
-        is_current = core.policies.of(namespace).epochs == (transfer.epoch,)
+        is_current = core.policies.of(namespace).epochs == (epoch,)
         is_trusted = not core.access.is_withheld_from(peer)
         return is_current and is_holder and is_trusted and core.access.may_reside(peer, namespace)
 
     def _step(self, namespace: str, transfer: Transfer, now: Now) -> Effects:
         transfer.offered_at_us = now.monotonic_us
         peer = peer_of(transfer.holder) if transfer.holder else None
-        if peer is None or not self._may_send(namespace, transfer, peer):
+        if peer is None or not self._may_send(namespace, transfer.epoch, peer):
             return []
         heads, confirmed = self._heads(namespace), transfer.confirmed
         chain = next((h.chain for h in heads if h.sequence > confirmed.get(h.chain, 0)), None)
@@ -235,6 +258,65 @@ class Handover(Component):
         cuts = tuple(Truncate(head.chain, 0) for head in heads)
         return [self._write_queue.store(core.tokens.fresh(), cuts)] if cuts else []
 
+    def _offer_cut_offs(self, now: Now) -> Effects:
+        """Offers the lost ones among the next page of cut-off entries."""
+        core = self.core
+        if now.monotonic_us < self._cut_off_at_us or not core.access.rules.region_prefixes():
+            return []
+        page = core.reader.cut_offs(PAGE_COUNT, self._cut_off_after)
+        self._cut_off_after = page[-1].position if len(page) == PAGE_COUNT else None
+        self._cut_off_at_us = now.monotonic_us + (SECOND_US if self._cut_off_after else REVIEW_US)
+        lost = [kept.delta for kept in page if core.holding.is_lost(kept.delta.header.namespace)]
+        by_source: dict[tuple[str, bytes | None], list[DeltaId]] = {}
+        for delta in (delta for delta in lost if delta.body):
+            author_org = core.trust.org_of(RecordId(delta.header.leaf))
+            by_source.setdefault((delta.header.namespace, author_org), []).append(delta.id)
+        self._cut_off_offers = [
+            _CutOffOffer(peer, self._cut_off_offer(namespace, ids))
+            for (namespace, author_org), ids in by_source.items()
+            if (peer := self._cut_off_receiver(namespace, author_org, now))
+        ]
+        if lost or not self._cut_off_after:
+            self._pins.keep(
+                self._cut_off_link, [x.peer for x in self._cut_off_offers][:LINK_COUNT_MAX]
+            )
+        self._cut_off_pass += self._cut_off_after is None
+        effects = self._drop_cut_offs(
+            [x.id for x in lost if not x.body and not core.reader.heads(x.header.namespace, 1)]
+        )
+        for peer, offer in self._cut_off_offers:
+            if self._may_send(offer.namespace, offer.epoch, peer):
+                effects += self.send(peer, offer)
+        return effects
+
+    def _cut_off_offer(self, namespace: str, ids: list[DeltaId]) -> Offer:
+        epoch = self.core.policies.of(namespace).epochs[0]
+        return Offer(namespace, epoch, self.core.stream.bits(63), tuple((id, True) for id in ids))
+
+    def _cut_off_receiver(
+        self, namespace: str, author_org: bytes | None, now: Now
+    ) -> PeerId | None:
+        """Each holder has two passes in turn, because the first may only open the link."""
+        holders = self.holders(namespace, now)
+        holders = [x for x in holders if x.org in (author_org, self.core.own.org)] or holders
+        return peer_of(holders[self._cut_off_pass // 2 % len(holders)]) if holders else None
+
+    def _cut_offs_confirmed(self, reply: Missing, sender: PeerId) -> Effects:
+        for peer, offer in self._cut_off_offers:
+            is_answer = (peer, offer.namespace, offer.nonce) == (
+                sender,
+                reply.namespace,
+                reply.nonce,
+            )
+            if is_answer and self._may_send(offer.namespace, offer.epoch, sender):
+                ids = [id for at, (id, _) in enumerate(offer.deltas) if at not in reply.positions]
+                return self._drop_cut_offs(ids)
+        return []
+
+    def _drop_cut_offs(self, ids: list[DeltaId]) -> Effects:
+        drops = tuple(map(DropCutOff, ids))
+        return [self._write_queue.store(self.core.tokens.fresh(), drops)] if drops else []
+
     def stored(self, token: Token, now: Now) -> Effects:
         if token == self._noting:
             self._noting = None
@@ -250,11 +332,13 @@ class Handover(Component):
         if isinstance(message, Offer):
             return self._answer(message, sender)
         assert isinstance(message, Missing)
+        if effects := self._cut_offs_confirmed(message, sender):
+            return effects
         name, transfer = message.namespace, self.transfers.get(message.namespace)
         if not (transfer and transfer.holder and transfer.offer and transfer.page_end):
             return []
         is_expected = (sender, message.nonce) == (peer_of(transfer.holder), transfer.offer.nonce)
-        if not is_expected or not self._may_send(name, transfer, sender):
+        if not is_expected or not self._may_send(name, transfer.epoch, sender):
             return []
         offered, transfer.offer = transfer.offer.deltas, None
         transfer.retry.reset()
@@ -278,9 +362,16 @@ class Handover(Component):
         missing = tuple(
             position
             for position, (id, has_body) in enumerate(offer.deltas)
-            if self._lacks(core.pending.held(id), name, has_body)
+            if self._lacks(core.pending.held(id), name, has_body) and not self._keeps(id, name)
         )
         return self.send(sender, Missing(name, offer.nonce, missing))
+
+    def _keeps(self, id: DeltaId, namespace: str) -> bool:
+        """Whether this node has a delta among its cut-off entries, or has erased it there."""
+        kept = self.core.reader.cut_off(id)
+        return bool(
+            kept and kept.delta.header.namespace == namespace and (kept.delta.body or kept.row)
+        )
 
     def _lacks(self, held: Held | None, namespace: str, has_body: bool) -> bool:
         if held is None or held.delta.header.namespace != namespace:

@@ -1,6 +1,7 @@
 from hive.node.facades.diagnostics.policy import handovers
 from hive.policy.rules import CapabilityRules
 from hive.protocol.commands import AdmitRecords
+from hive.protocol.policy.handover import Handover
 from hive.protocol.state.access_policy import AccessPolicy
 from simulations.peers.world.federation import START_US
 from tests.protocol.policy.helpers import EU, code, revoke
@@ -72,7 +73,9 @@ def test_a_handover_keeps_nothing_and_erases_what_a_seal_cut_off(world):
     assert world.eu.store.cut_off(cut[0]).delta.body
 
 
-def test_a_handover_for_a_setting_keeps_only_what_a_seal_cut_off(world):
+def test_a_handover_for_a_setting_erases_what_a_seal_cut_off_once_a_holder_has_it(
+    world, monkeypatch
+):
     cut = world.write(world.us, "acme/x").ids
     handed_over = world.write(world.eu, "acme/x").ids
     world.until(lambda: holds(world.eu, cut) and holds(world.us, handed_over))
@@ -82,11 +85,15 @@ def test_a_handover_for_a_setting_keeps_only_what_a_seal_cut_off(world):
     world.until(lambda: world.us.store.cut_off(cut[0]))
     world.stop(world.us)
     law = CapabilityRules({"acme/x": ("eu-west",)})
+    monkeypatch.setattr(Handover, "_keeps", lambda *arguments: False)
     us = world.start("acme-us", "us-east", store=world.us.store, boot=2, is_recovered=True, law=law)
     world.until(lambda: not us.store.namespaces())
-    world.run(120)
+    world.run(30)
     assert us.store.cut_off(handed_over[0]) is None
     assert us.store.cut_off(cut[0]).delta.body
+    monkeypatch.undo()
+    world.until(lambda: not us.store.cut_offs(1), 60)
+    assert world.eu.store.cut_off(cut[0]).delta.body
 
 
 def test_a_restored_node_hands_nothing_to_a_peer_that_may_have_been_revoked(world, monkeypatch):
