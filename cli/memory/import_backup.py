@@ -25,7 +25,16 @@ from ..common.output import counted, entries
 from ..common.progress import bar
 from ..common.session import STORE_WAIT_S, Session
 
-_FLAGS_FOR_FILES = ("--again", "--encoding", "--keep-old", "--key", "--source", "--sync", "--url")
+_FLAGS_FOR_FILES = (
+    "--again",
+    "--accept-new",
+    "--encoding",
+    "--keep-old",
+    "--key",
+    "--source",
+    "--sync",
+    "--url",
+)
 _FLAGS_FOR_TABLES = (
     "--columns",
     "--date-order",

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, fields
 from functools import cached_property
 from pathlib import Path
+from textwrap import shorten
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import click
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
 
 SOURCE_LENGTH_MAX: Final = 200
 NAMED_COUNT_MAX: Final = 20
+SHOWN_LENGTH_MAX: Final = 200
 MISSING_COUNT_MAX: Final = 5
 HEADER_COUNT_MAX: Final = 5
 _MISSING_NAME: Final = re.compile("missing:[0-9a-f]{12}")
@@ -49,6 +51,11 @@ _OPTIONS: Final = (
     click.option("--dry-run", is_flag=True, help="Show counts and examples, and write nothing."),
     click.option("-y", "--yes", is_flag=True, help="Sync an empty source, or end most of one."),
     click.option("--again", is_flag=True, help="Also import entries that have erased text."),
+    click.option(
+        "--accept-new",
+        is_flag=True,
+        help="After a restore: import new entries that cannot be checked against all erasures.",
+    ),
     click.option("--gitignore", is_flag=True, help="Leave out the files that git ignores."),
     click.option(
         "--skip-invalid/--all-or-nothing",
@@ -143,6 +150,7 @@ class Job:
     yes: bool = False
     url: str | None = None
     gitignore: bool = False
+    accept_new: bool = False
     skip_invalid: bool = False
     delimiter: str | None = None
     quotes: bool | None = None
@@ -308,6 +316,7 @@ class Job:
                 missing["command"] = self._ending_command(missing, has_only_links)
         doubts = [x.preview.doubt() for x in importers.values() if self.sync and not self.yes]
         doubt = "; ".join(filter(None, doubts))
+        self._review_unchecked(importers.values())
         if self.dry_run:
             return _previewed(list(importers.values()), doubt)._replace(file_name=file_name)
         if doubt and not self.session.can_ask:
@@ -327,6 +336,29 @@ class Job:
                 if self.may_skip_files and not self.keep_old:
                     importer.note_fingerprints()
         return Outcome(_total(reports), importers, file_name=file_name)
+
+    def _review_unchecked(self, importers: Iterable[Importer]) -> None:
+        """Shows the entries that may have been erased, and asks. `--yes` does not answer that."""
+        texts = [] if self.accept_new else [x for y in importers for x in y.unchecked_texts()]
+        if not texts:
+            return
+        shown = texts if self.dry_run else texts[:NAMED_COUNT_MAX]
+        self.session.say(
+            "Memories were erased after the backup that this node came from, and it cannot tell "
+            f"which texts they had. New in this import ({len(texts):,}):"
+        )
+        for text in shown:
+            self.session.say(plain(f"  {shorten(text, SHOWN_LENGTH_MAX, placeholder='...')}"))
+        if len(shown) < len(texts):
+            self.session.say("`--dry-run` lists them all.")
+        if self.dry_run:
+            return
+        if not self.session.can_ask:
+            raise StateError(
+                "the import could bring back erased text; nothing was changed",
+                hint="remove what was erased from the source, then repeat it with `--accept-new`",
+            )
+        self.session.confirm("Is none of them a text that was erased?")
 
     def _ending_command(self, missing: Mapping[str, Any], has_only_links: bool) -> str:
         """A sync of nothing, under the name of a missing source."""

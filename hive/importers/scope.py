@@ -33,6 +33,10 @@ class Scope:
         self.has_only_links = has_only_links
         self.machine = machine
 
+    @property
+    def hashed_root(self) -> str:
+        return self._root
+
     def covers(self, hashed: str) -> bool:
         return _is_within(hashed, self._root) or _is_within(hashed, self._path)
 

@@ -23,6 +23,7 @@ import trio
 from hive.errors import StoreError
 from hive.memory.deltas.run import Run
 from hive.node.concurrency.committing import commit_in_order
+from hive.node.erasure.history_gap import gap_mark
 from hive.node.facades.history import History
 from hive.node.identity.records import PROJECTS_REVERTED
 from hive.node.identity.restore import Copy, restore_marks
@@ -63,15 +64,18 @@ class RevertWatch:
             reason="this node lacked entries that it had written, so its disk was reverted",
             hint="its revocations are already confirmed" if is_confirmed else "see `hive doctor`",
         )
+        stored = filter(None, (node.store.delta(run.ids[0]) for run in admitted.runs))
+        first_row = min((held.row for held in stored), default=node.store.last_row())
+        now_ms = max(signing.record_time_ms(), newest_ms + 1)
+        gap = gap_mark(node.store, first_row, now_ms)
         if is_confirmed:
             node.projects.reverted_ms = confirmed_ms
             mark = PutMeta(PROJECTS_REVERTED, confirmed_ms.to_bytes(8))
-            node.nursery.start_soon(self._save, [mark])
+            node.nursery.start_soon(self._save, [mark, gap])
             return
-        now_ms = max(signing.record_time_ms(), newest_ms + 1)
         node.projects.reverted_ms = now_ms
         node.standbys.revocations.doubt(now_ms)
-        node.nursery.start_soon(self._save, restore_marks(node, PROJECTS_REVERTED, now_ms))
+        node.nursery.start_soon(self._save, [*restore_marks(node, PROJECTS_REVERTED, now_ms), gap])
 
     def _was_lost(self, run: Run) -> bool:
         node = self._node

@@ -12,6 +12,8 @@ from itertools import chain, islice
 from os.path import splitext
 from typing import Annotated, Final, Literal, NamedTuple, NotRequired, TypedDict
 
+import trio
+
 from hive.api.calls.arguments import Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
@@ -23,6 +25,7 @@ from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import Content
 from hive.memory.erasure.passages import CELL, PASSAGE, RECORD, Passages, sought_by, source_name
 from hive.node.concurrency.pacing import paced_map
+from hive.node.erasure.history_gap import Gap, has_lost_digests
 from hive.node.runtime.followers.backlog import Need
 from hive.store.erased_passages import (
     ID_PREFIX_BYTES,
@@ -32,6 +35,7 @@ from hive.store.erased_passages import (
     are_other_cells,
 )
 from hive.trust.capability import RECALL
+from hive.wire.ids import DeltaId
 
 ENTRY_COUNT_MAX: Final = 256
 HOLDER_COUNT_MAX: Final = 8
@@ -64,6 +68,9 @@ class ErasedMatches(TypedDict):
     matches: list[ErasedMatch]
     has_erasures: Annotated[bool, "False if no entry can match in this namespace."]
     unrecorded: Annotated[list[str], "Those of `versions` whose forget left no digests."]
+    restored_ms: NotRequired[
+        Annotated[int, "For a call without entries or versions: when a restore lost digests here."]
+    ]
 
 
 class _TextHit(NamedTuple):
@@ -104,7 +111,23 @@ async def import_erased(
         if not any(id[:ID_PREFIX_BYTES] in index.id_prefixes for index in indexes)
     ]
     matches = list(chain.from_iterable(found))
-    return {"matches": matches, "has_erasures": bool(indexes), "unrecorded": unrecorded}
+    result = ErasedMatches(matches=matches, has_erasures=bool(indexes), unrecorded=unrecorded)
+    if not (entries or versions) and (gap := await _gap_in(call, names, indexes)):
+        result["restored_ms"] = gap.restored_ms
+    return result
+
+
+async def _gap_in(call: Call, names: Sequence[str], indexes: Sequence[ErasedIndex]) -> Gap | None:
+    """The gap of a restore, if it has lost the digests of a forget in these namespaces."""
+    node = call.node
+    if (gap := Gap.of(node.store)) is None:
+        return None
+
+    def has_digests(id: DeltaId) -> bool:
+        return any(id[:ID_PREFIX_BYTES] in index.id_prefixes for index in indexes)
+
+    terms = node.store, gap, names, has_digests, node.own.org, node.trust.org_of
+    return gap if await trio.to_thread.run_sync(has_lost_digests, *terms) else None
 
 
 def _matches(

@@ -7,6 +7,7 @@
     earlier  pairs of ids: a row without an id, and an earlier one of the same record
     erasure  what forgets have erased (`hive.store.erased_passages`). Only the node reads it
     recheck  the history came from a backup: the store may have imports that the history lacks
+    reviewed  the hashed path or name of an import that ran after a restore had lost digests
     marks    lines of an old history (`hive.importers.earlier`)
     columns  digests of a table's column names
     file     what recognises a source's file after a rename (`renames.file_id`)
@@ -62,6 +63,7 @@ from hive.store.import_log import (
     PATH,
     READING,
     RECHECK,
+    REVIEWED,
     SOURCE,
     ImportLogEntry,
     entries_in,
@@ -143,6 +145,8 @@ class History:
         """When each source was first declared."""
         self.checked: set[str] = set()
         """The sources that were compared with the store since the last `recheck`."""
+        self.reviewed: set[tuple[str, int]] = set()
+        """Each hashed location with the time of a restore, after which it was imported."""
         self.isolated: set[str] = set()
         self.declarations: dict[tuple[str, str], Source] = {}
         """By id and author, the latest last. Standbys may have one source at different paths."""
@@ -340,6 +344,8 @@ class History:
             self.fingerprints[values[0]] = Fingerprint(*values[1:])
         elif kind == HOME_AGENT:
             self.home_agents.add(values[0])
+        elif kind == REVIEWED:
+            self.reviewed.add((str(values[0]), int(values[1])))
         elif kind == RECHECK:
             self.checked.clear()
         elif kind == MARKS:
@@ -497,6 +503,10 @@ class History:
     def note_earlier_rows(self, pairs: Sequence[tuple[str, str]]) -> None:
         for some in batched(pairs, EARLIER_PAIR_COUNT_MAX):
             self._add(EARLIER, *some)
+
+    def note_reviewed(self, location: str, restored_ms: int) -> None:
+        if (location, restored_ms) not in self.reviewed:
+            self._add(REVIEWED, location, restored_ms)
 
     def note_fingerprint(self, source: str, fingerprint: Fingerprint) -> None:
         if self.fingerprints.get(source) != fingerprint:

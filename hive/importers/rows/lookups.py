@@ -36,8 +36,17 @@ class ErasedLookups:
         self._version_ids: dict[str, list[str]] = {}
 
     @cached_property
+    def _summary(self) -> Mapping[str, Any]:
+        return self._client.call("import_erased", **self._place)
+
+    @property
     def has_erasures(self) -> bool:
-        return bool(self._client.call("import_erased", **self._place)["has_erasures"])
+        return bool(self._summary["has_erasures"])
+
+    @property
+    def restored_ms(self) -> int:
+        """When a restore lost the digests of an erasure in this namespace; 0 if none did."""
+        return int(self._summary.get("restored_ms", 0))
 
     def matches(self, entries: Sequence[Entry]) -> list[list[Match]]:
         """For each entry."""

@@ -17,6 +17,7 @@ from hive.errors import CustodyUnavailable, HiveError, NotPermitted, TransportEr
 from hive.federation.file import holds_root
 from hive.node import clocks
 from hive.node.concurrency.waiting import Failures, delays_s
+from hive.node.erasure.history_gap import gap_mark
 from hive.node.home import NODE, Home
 from hive.node.identity.records import (
     PROJECTS_RESTORED,
@@ -98,12 +99,13 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
 
 
 def _marks_of_outdated_copy(node: Copy) -> list[PutMeta]:
-    """A copy may also lack the revocations of its tokens. A remounted volume lacks none."""
+    """Unlike a remounted volume, a copy may lack revoked tokens and digests of erasures."""
     now_ms = signing.record_time_ms()
     marks = restore_marks(node, PROJECTS_RESTORED, now_ms)
     if node.store.meta(RESTORED) or not node.home.has_same_file(node.store):
         node.standbys.revocations.refuse_older(now_ms)
         marks.append(node.standbys.revocations.mark())
+        marks.append(gap_mark(node.store, node.store.last_row() + 1, now_ms))
     return marks
 
 

@@ -502,7 +502,7 @@ INVENTORY: Final = (
         Restore.KEPT,
         Move.REBUILT,
         Erasure.NO_TEXT,
-        meta=("projects-restored", "projects-reverted", "reverted"),
+        meta=("projects-restored", "projects-reverted", "reverted", "import-gap"),
     ),
     Item(
         "The ids of the copies that relocated memories have left behind",
