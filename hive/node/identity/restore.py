@@ -7,7 +7,7 @@ under fresh keys. Until then it is read-only and offline. After a crash it asks 
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 import trio
 
@@ -43,11 +43,23 @@ from hive.trust.envelope import parse_untrusted
 from hive.trust.identity.rotation import next_generation
 from hive.trust.identity.standbys import has_standby_mark
 
-if TYPE_CHECKING:
-    from hive.node.standbys.service import Standbys
-
 RETRY_S: Final = 5
 DEADLINE_S: Final = 5
+
+
+class _Revocations(Protocol):
+    """See `RevocationState`, which is in a higher layer."""
+
+    def refuse_older(self, before_ms: int) -> None: ...
+
+    def doubt(self, before_ms: int) -> None: ...
+
+    def mark(self) -> PutMeta: ...
+
+
+class _Standbys(Protocol):
+    @property
+    def revocations(self) -> _Revocations: ...
 
 
 class Copy(Rotating, Protocol):
@@ -60,7 +72,7 @@ class Copy(Rotating, Protocol):
     renewer: Renewer
 
     @property
-    def standbys(self) -> Standbys: ...
+    def standbys(self) -> _Standbys: ...
 
 
 async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
