@@ -23,7 +23,6 @@ import trio
 from hive.errors import StoreError
 from hive.memory.deltas.run import Run
 from hive.node.concurrency.committing import commit_in_order
-from hive.node.erasure.history_gap import gap_mark
 from hive.node.facades.history import History
 from hive.node.identity.records import PROJECTS_REVERTED
 from hive.node.identity.restore import Copy, restore_marks
@@ -31,6 +30,7 @@ from hive.node.projects.projects import Projects
 from hive.node.trust import signing
 from hive.protocol.events import Admitted
 from hive.protocol.ports import PutMeta
+from hive.store.backups.import_gap import gap_mark
 from hive.wire.clock import hlc_wall_ms
 
 RETRY_S: Final = 1

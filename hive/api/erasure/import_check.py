@@ -25,8 +25,8 @@ from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import Content
 from hive.memory.erasure.passages import CELL, PASSAGE, RECORD, Passages, sought_by, source_name
 from hive.node.concurrency.pacing import paced_map
-from hive.node.erasure.history_gap import Gap, has_lost_digests
 from hive.node.runtime.followers.backlog import Need
+from hive.store.backups.import_gap import Gap, has_lost_digests
 from hive.store.erased_passages import (
     ID_PREFIX_BYTES,
     ErasedIndex,

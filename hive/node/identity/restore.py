@@ -17,7 +17,6 @@ from hive.errors import CustodyUnavailable, HiveError, NotPermitted, TransportEr
 from hive.federation.file import holds_root
 from hive.node import clocks
 from hive.node.concurrency.waiting import Failures, delays_s
-from hive.node.erasure.history_gap import gap_mark
 from hive.node.home import NODE, Home
 from hive.node.identity.records import (
     PROJECTS_RESTORED,
@@ -38,6 +37,7 @@ from hive.node.presentation.labels import full_label
 from hive.node.trust import signing
 from hive.protocol.ports import DropMeta, PutMeta, Write
 from hive.protocol.state.confirmation import unconfirmed_mark
+from hive.store.backups.import_gap import gap_mark
 from hive.store.backups.marks import RESTORED
 from hive.trust.envelope import parse_untrusted
 from hive.trust.identity.rotation import next_generation
