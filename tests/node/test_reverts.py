@@ -180,6 +180,25 @@ def test_a_removed_workload_rule_stays_removed_and_can_be_added_again(
         assert await signs_in(world, issuer.token("job:two"))
 
 
+def test_the_removal_of_a_rule_with_16_audiences_outlives_a_revert(with_writer, tmp_path):
+    @with_writer
+    async def scenario(world):
+        issuer = FileIssuer(tmp_path)
+        audiences = ["hive", *(f"other-{number}" for number in range(15))]
+        rule = issuer.rule("ci", "acme", audiences=audiences)
+        await world.call(FIRST, "workload_add", **rule)
+        await world.snapshot(FIRST)
+        await world.call(FIRST, "workload_remove", name="ci")
+        await world.advance(1)
+        await write_and_revert(world)
+        await world.call(FIRST, "confirm_revocations")
+        assert not await signs_in(world, issuer.token("job:one"))
+        with pytest.raises(HiveError, match="at most 15"):
+            await world.call(FIRST, "workload_add", **rule)
+        await world.call(FIRST, "workload_add", **rule | {"audiences": audiences[:15]})
+        assert await signs_in(world, issuer.token("job:two"))
+
+
 def test_a_rule_that_a_revert_lost_with_its_removal_can_be_added_again(with_writer, tmp_path):
     @with_writer
     async def scenario(world):

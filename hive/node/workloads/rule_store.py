@@ -38,7 +38,6 @@ from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import RuleSet
 from hive.node.workloads.rules import (
     Rule,
-    has_generations,
     merged_rules,
     salts_of,
     succeeding,
@@ -132,8 +131,8 @@ class RuleStore:
         return self._cached
 
     def _ended_digest(self, rule: Rule) -> bytes:
-        """Empty if a rule that is added again could not be told from this one."""
-        if not (self.seed and has_generations(rule)):
+        """Announces a rule's removal to nodes that store no rules. Empty without the seed."""
+        if not self.seed:
             return b""
         return digest("hive/rule-ended", self.seed + replace(rule, is_removed=False).id.encode())
 
@@ -148,7 +147,7 @@ class RuleStore:
     def numbered(self, new: Rule) -> Rule:
         """Gives a new rule a generation that no node has removed."""
         known = list(self.all)
-        while self._has_ended(rule := succeeding(known, new, is_shared=self.has_standbys())):
+        while self._has_ended(rule := succeeding(known, new)):
             known.append(rule)
         return rule
 

@@ -272,23 +272,21 @@ def with_rule(rules: tuple[Rule, ...], new: Rule) -> tuple[Rule, ...]:
     return *kept, new
 
 
-def succeeding(rules: Sequence[Rule], new: Rule, *, is_shared: bool) -> Rule:
-    """Numbers a rule that is added again, so that a standby's copy of its removal does not win."""
+def succeeding(rules: Sequence[Rule], new: Rule) -> Rule:
+    """Numbers a rule that is added again, so that another node's copy of its removal does not win.
+
+    Raises `ConfigError` if the rule has no room for the number.
+    """
     earlier = [rule.generation for rule in rules if _mapping(rule) == _mapping(new)]
-    if earlier and len(new.audiences) < AUDIENCE_COUNT_MAX:
-        return replace(new, audiences=(*new.audiences, f"{_OPTION}generation {max(earlier) + 1}"))
-    if earlier and is_shared:
+    if not earlier:
+        return new
+    if len(new.audiences) >= AUDIENCE_COUNT_MAX:
         raise ConfigError(
             f"a rule that is added again has at most {AUDIENCE_COUNT_MAX - 1} audiences, claims "
             "and scopes together",
             hint="leave one out, or choose other agent names",
         )
-    return new
-
-
-def has_generations(rule: Rule) -> bool:
-    """False for a rule that has no room for the number that `succeeding` gives."""
-    return bool(rule.generation) or len(rule.audiences) < AUDIENCE_COUNT_MAX
+    return replace(new, audiences=(*new.audiences, f"{_OPTION}generation {max(earlier) + 1}"))
 
 
 def with_salt(rules: tuple[Rule, ...], salt: bytes) -> tuple[Rule, ...]:

@@ -34,15 +34,14 @@ def rule(name, agent=""):
 
 def test_a_removal_wins_over_its_rule_but_not_over_a_later_addition():
     removed = replace(rule("ci"), is_removed=True)
-    again = succeeding([removed], rule("ci"), is_shared=True)
+    again = succeeding([removed], rule("ci"))
     for copies in permutations([(rule("ci"), rule("web")), (removed,)]):
         assert set(converged(copies, merged_rules)) == {removed, rule("web")}
         assert set(converged([*copies, (again,)], merged_rules)) == {again, rule("web")}
     assert again.accepted_audiences == ["hive"]
     full = replace(rule("ci"), audiences=("hive",) * 16)
-    assert succeeding([removed], full, is_shared=False) == full
     with pytest.raises(ConfigError, match="at most 15"):
-        succeeding([removed], full, is_shared=True)
+        succeeding([removed], full)
 
 
 def test_rules_with_overlapping_agent_names_are_both_removed():
