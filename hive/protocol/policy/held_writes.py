@@ -258,21 +258,29 @@ class HeldWrites(Component):
     def stored(self, token: Token, now: Now) -> Effects:
         self._storing.pop(token, None)
         self._clearing.pop(token, None)
-        if token not in self._changing:
+        changing = self._changing.pop(token, None)
+        self._discount_failed_drops()
+        if changing is None:
             return []
-        request, change = self._changing.pop(token)
+        request, change = changing
         for each in change.removed:
             self.queued.pop(each.id, None)
         self.queued.update((each.id, each) for each in change.put)
         return [Reply(request, Done())]
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
-        if token in self._changing:
-            return [Reply(self._changing.pop(token)[0], Declined(refusal))]
         if entry := self._clearing.pop(token, None):
             self.held[entry.write.proposal.id] = entry
-        request = self._storing.pop(token, None)
+        changing = self._changing.pop(token, None)
+        request = changing[0] if changing else self._storing.pop(token, None)
+        self._discount_failed_drops()
         return [Reply(request, Declined(refusal))] if request else []
+
+    def _discount_failed_drops(self) -> None:
+        """A pass scrubs only the drops that the store counts. Receipts would wait for ever for a
+        drop whose commit has failed."""
+        if not (self._changing or self._storing):
+            self._drops = Drops.load(self.core.reader)
 
     # Performing approved writes.
 
