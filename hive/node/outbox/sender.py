@@ -50,10 +50,12 @@ from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.refusals import Fault, Refusal
 from hive.trust.verification.chain import Chain
-from hive.wire.ids import DeltaId, Inception
+from hive.wire.ids import DeltaId, Inception, PeerId
 
 POLL_S: Final = 2.0
-CATCH_UP_POLL_COUNT_MAX: Final = 15
+CATCH_UP_POLL_S: Final = 0.2
+CATCH_UP_S_MAX: Final = 30
+"""A peer that never ends its comparison, or always has more, cannot hold the outbox back longer."""
 OFFLINE_REFUSALS: Final = frozenset(
     each.code
     for each in (
@@ -168,12 +170,30 @@ class OutboxSender:
         node = self._node
         failure_count = node.network.store_failure_count
         await node.driver.ask(Refetch())
-        for _ in range(CATCH_UP_POLL_COUNT_MAX):
-            row = node.store.last_row()
-            await trio.sleep(POLL_S)
-            if row == node.store.last_row() and not node.network.is_comparing:
-                break
+        with trio.move_on_after(CATCH_UP_S_MAX):
+            await self._await_fetches()
         return failure_count == node.network.store_failure_count
+
+    async def _await_fetches(self) -> None:
+        """Waits until each linked peer has had nothing more to give at some moment, or until
+        nothing has been fetched for `POLL_S`. What the peers write meanwhile is not awaited."""
+        network = self._node.network
+        fetched_from: set[PeerId] = set()
+        fetched_count = network.catch_up()[0]
+        began_s = progressed_s = trio.current_time()
+        while True:
+            await trio.sleep(CATCH_UP_POLL_S)
+            now_s = trio.current_time()
+            linked = network.linked_peers()
+            fetched_from.update(filter(network.has_fetched_from, linked))
+            is_storing = bool(self._node.facades.statistics.queues().delta_count)
+            if (count := network.catch_up()[0]) != fetched_count:
+                fetched_count = count
+                progressed_s = now_s
+            if network.is_comparing or is_storing or now_s - began_s < POLL_S:
+                continue  # a node that has just reconnected may still be opening links
+            if fetched_from.issuperset(linked) or now_s - progressed_s >= POLL_S:
+                return
 
     async def _follow_approval(self, batch: Sequence[Queued]) -> None:
         node, id = self._node, batch[0].write.action

@@ -201,8 +201,8 @@ class FirstCatchUp:
         is_stored = not self._facades.statistics.queues().delta_count
         self._has_own_orgs_data |= is_stored and self._has_fetched_from_own_org(linked)
         is_complete = is_stored and self._fetched_from == linked
-        if is_orphan and linked:  # a partner may yet introduce the inviter's successor
-            is_complete = False
+        if is_orphan and linked:  # the search for peers may yet find the inviter's successor
+            is_complete &= network.has_joined
         return is_complete or now_us - self._progressed_us >= STALLED_US
 
     def _has_fetched_from_own_org(self, linked: list[PeerId]) -> bool:

@@ -147,19 +147,11 @@ class _Loss:
         self._session.expect("H1", node, f"a namespace is usable: {self._way}", problem, "")
 
     async def _forget(self, id: str) -> None:
-        """A node that has just started may queue the forget. P11 applies once it is in a log."""
-
         async def forget() -> bool:
             await self._session.call(self._node, "forget", ids=[id])
             return True
 
-        async def is_sent() -> bool:
-            entries = self._world.node(self._node).outbox.entries.values()
-            return all(queued.write.namespace != self._namespace for queued in entries)
-
         await self._insist(self._node, forget)
-        if not await is_sent():
-            await self._insist(self._node, is_sent)
 
     def _regions(self, *, includes_peer: bool) -> list[str]:
         regions = set(map(self._deployment.region_of, self._deployment.own_nodes))

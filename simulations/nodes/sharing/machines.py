@@ -298,7 +298,6 @@ class Machines:
         await self.settle()
         self.deployment.guarantees.note_hand_over(node, step.options["kill"])
         await self._hand_overs.run(step, node, partial(install_host, self._world, node))
-        await self._world.await_first_catch_ups()  # until then, the successor pauses sharing
         replica = self._model.replicas[node]
         replica.backup = None
         replica.is_new = True

@@ -2,7 +2,7 @@
 
 import pytest
 
-from hive.errors import ConfigError, Conflict, NotFound, Refused, StateError
+from hive.errors import ConfigError, Conflict, HiveError, NotFound, Refused, StateError
 from hive.node.outbox import queue
 from tests.support.node.offline import LAPTOP, disconnect, reconnect, run, set_policy, states, texts
 
@@ -217,3 +217,36 @@ def test_the_outbox_drains_in_order_while_an_agent_keeps_writing():
             await world.advance(0.5)
         assert "queued" not in last
         assert await texts(office, count=50) == [str(each) for each in reversed(range(30))]
+
+
+def test_a_peer_that_keeps_writing_does_not_delay_a_queued_forget():
+    @run
+    async def _(world, laptop, office):
+        id = (await laptop("remember", text="Dora Vogel lives in Linz"))["id"]
+        await disconnect(world)
+        assert (await laptop("forget", ids=[id], queue=True))["queued"]
+        world.heal()
+        ready_count = 0
+        while await states(laptop):
+            await office("remember", text=f"A reading at {world.now_ms}")
+            await world.advance(0.5)
+            ready_count += world.node(LAPTOP).network.is_fresh()
+            assert ready_count < 20
+
+
+def test_a_forget_of_a_queued_write_that_met_a_full_disk_withholds_no_later_receipt():
+    @run
+    async def _(world, laptop, office):
+        stored = (await laptop("remember", text="Dora Vogel lives in Linz"))["id"]
+        await disconnect(world)
+        queued = await laptop("remember", text="Pump seven leaks", namespace="commons")
+        assert queued["queued"]
+        world.fill_disk(LAPTOP)
+        with pytest.raises(HiveError):
+            await laptop("forget", ids=[queued["id"]])
+        await reconnect(world)
+        await laptop("forget", ids=[stored])
+        await world.settle()
+        for call in (laptop, office):
+            await call("compact")
+        assert not (await laptop("forget_status", id=stored))["unconfirmed"]

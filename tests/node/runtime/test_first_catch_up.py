@@ -121,3 +121,21 @@ def test_a_partner_is_a_source_only_for_what_it_may_hold(in_world, interest, exp
         await world.advance(40)
         node = world.node("acme-2")
         assert (node.network.connected_count, is_ready_for_reads(node)) == (1, expected)
+
+
+@pytest.mark.integration
+def test_a_standby_whose_lost_inviter_is_retired_waits_no_longer_for_a_partner(in_world):
+    @partial(in_world, names=("acme-1", "bell-1"))
+    async def _(world):
+        await world.call("acme-1", "remember", text="Pump seven leaks", namespace="commons")
+        await world.settle()
+        machine = await join_without_starting(world, "acme-2", "standby")
+        configure(machine, bootstrap=[world.machines["bell-1"].listen])
+        await world.stop("acme-1")
+        await operators.first_start(machine)
+        await world.advance(10)
+        catch_up = world.node("acme-2").networking.first_catch_up
+        assert catch_up.is_pending()
+        await world.call("acme-2", "revoke", name="acme-1", wait_s=1)
+        await world.advance(5)
+        assert not catch_up.is_pending()
