@@ -56,13 +56,14 @@ def revoke(
     NAME is a name or a hexadecimal inception id. The node first asks the holders for their log
     heads, and names those that do not answer. Entries that it or an answering holder has remain
     valid; later ones are hidden and kept (`hive cut-off`). A stopped node joins its peers for this.
+    If NAME fits several members, a terminal asks which is meant, and a script gets an error.
 
     `--reason retired` is permanent. After any other reason, `hive keys rotate` can
     start a new generation on a node that holds both its keys and the issuer key. If this home
     depends on NAME, the command lists what will stop working and asks for confirmation.
 
     For a node that was not stolen, prefer `hive retire`. `--reason retired` runs the same plan, so
-    a running node's agents and tokens move to a successor. But it only warns of obstacles.
+    a running node's agents and tokens move to a successor, and the same obstacles stop it.
 
     Revoking a node also revokes every identity that enrolled from a copy of its disk, except the
     node that runs this command. NAME may be a label from `hive peers`, such as `web#1f0c9a2e`.

@@ -20,8 +20,8 @@ from hive.trust.envelope import Signed
 from hive.trust.records import AgentRecord, NodeRecord
 from hive.wire.ids import Inception
 
-_RESULT_KEYS: Final = {"name": ("subject", "node"), "to": ("successor", "node")}
-"""By argument, where the result of `revoke` or `retire` has the members that it can mean."""
+_RESULT_KEYS: Final = {"name": ("node",), "to": ("successor", "node")}
+"""By argument, where the result of `retire` has the members that it can mean."""
 
 
 class Namesake(TypedDict):
@@ -47,8 +47,10 @@ def namesake_warnings(
     """Names the members that fit a name in a successful call, and that it did not choose."""
     warnings = []
     for argument, name, among in member_names(verb, arguments):
-        if among != "local_agents":
-            chosen = [*map(result.get, _RESULT_KEYS[argument]), *result.get("copies", ())]
+        if among == "members":  # a revocation fails instead
+            continue
+        if among == "nodes":
+            chosen = [*map(result.get, _RESULT_KEYS[argument])]
         elif _has_several_keys(node, name) and (agent := node.agents.find(name)):
             chosen = [agent.hex()]
         else:

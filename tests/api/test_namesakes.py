@@ -3,6 +3,7 @@
 import pytest
 
 from hive.api import charters
+from hive.errors import StateError
 from simulations.nodes import operators
 from simulations.nodes.world import run_world
 from tests.support.node.shared_agents_world import FIRST, STANDBY, issue, works
@@ -40,7 +41,12 @@ def test_each_operation_names_the_other_agent_after_a_promotion():
         assert "warnings" not in await world.call(FIRST, "list", bearer=tokens[0])
 
         for operation in ("propose_revocation", "revoke"):
-            assert f"fits {other['label']}," in await warnings_of(world, operation, name="app")
+            with pytest.raises(StateError, match="2 identities are named") as caught:
+                await world.call(FIRST, operation, name="app")
+            assert f"{other['label']} (this node's agent {alias})" in caught.value.hint
+        assert [await works(world, FIRST, token) for token in tokens] == [True, True]
+        (own,) = (member for member in members if member != other)
+        await world.call(FIRST, "revoke", name=own["label"])
         assert [await works(world, FIRST, token) for token in tokens] == [False, True]
         assert (await world.call(FIRST, "namesakes", name="app"))["members"] == [other]
         assert not await warnings_of(world, "revoke", name=other["label"])
@@ -49,13 +55,15 @@ def test_each_operation_names_the_other_agent_after_a_promotion():
     with_writer(scenario)
 
 
-def test_a_revocation_names_another_nodes_agent_that_never_wrote():
+def test_a_revocation_fails_if_another_nodes_agent_has_the_name_and_never_wrote():
     async def scenario(world):
         for node in (FIRST, STANDBY):
             await issue(world, node, "app")
         await world.advance(40)
         assert not await warnings_of(world, "token_create", agent="app")
-        assert "fits app#" in await warnings_of(world, "revoke", name="app")
+        with pytest.raises(StateError, match="nothing was revoked") as caught:
+            await world.call(FIRST, "revoke", name="app")
+        assert "(an agent of another node)" in caught.value.hint
 
     with_writer(scenario)
 

@@ -26,7 +26,7 @@ from hive.node import clocks
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.node import Node
-from hive.node.presentation.labels import NodeLabels
+from hive.node.presentation.labels import NodeLabels, full_label
 from hive.node.presentation.views import View
 from hive.node.trust import signing
 from hive.node.trust.seals import (
@@ -331,10 +331,10 @@ def own_if_clone(node: Node, subject: Ended, reason: str) -> list[bytes]:
 def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
     """The newest generation of the member with this name, label or inception.
 
-    A revoked member counts only if no other has the name, and so does another node's reader.
+    A revoked member counts only if no other has the name.
     A name that a node shares only with its clones means the original. On a restored node it means
     the former identity even after that was revoked, so that repeating a command keeps this node.
-    `namesake_warnings` reports the members that these rules pass over.
+    Raises `StateError` if the name fits unrelated members.
     """
     trust, own = node.trust, node.own
     found: dict[bytes, AgentRecord | NodeRecord] = {}
@@ -353,27 +353,32 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
         former = [source.inception for source in sources_of(this) if source.inception in found]
         standing = {id: found[id] for id in former[-1:]} or standing
     found = standing or found
-    if len(found) > 1:
-        found = {id: member for id, member in found.items() if _is_in_use(node, member)} or found
     found = {
         inception: member
         for inception, member in found.items()
         if isinstance(member, AgentRecord)
         or all(source.inception not in found for source in sources_of(member))
     }
-    hint = "see `hive agent list` and `hive peers` for names, or use a hexadecimal inception id"
-    if not found:
-        hint += "; if the node that issued an agent has not reported it yet, revoke it there"
+    if len(found) > 1:
+        labels = ", ".join(_described(node, member) for member in found.values())
+        raise StateError(
+            f"{len(found)} identities are named {name!r}; nothing was revoked",
+            hint=f"give one of these labels as the name: {labels}",
+        )
+    hint = (
+        "see `hive agent list` and `hive peers` for names, or use a hexadecimal inception id; if "
+        "the node that issued an agent has not reported it yet, revoke it there"
+    )
     return cast("AgentRecord | NodeRecord", _only(list(found.values()), name, hint))
 
 
-def _is_in_use(node: Node, member: AgentRecord | NodeRecord) -> bool:
-    """False for an agent that has another name here, or that belongs elsewhere and never wrote."""
+def _described(node: Node, member: AgentRecord | NodeRecord) -> str:
+    label = full_label(member.name, member.inception)
     if isinstance(member, NodeRecord):
-        return True
-    if node.agents.record_of(Inception(member.inception)):
-        return node.agents.find(member.name) == member.inception
-    return bool(heads_signed_by(node.store, member))
+        return f"{label} ({'this' if member.inception == node.own.inception else 'another'} node)"
+    if local_name := node.agents.name_of(Inception(member.inception)):
+        return f"{label} (this node's agent {local_name})"
+    return f"{label} (an agent of another node)"
 
 
 def _issuer_named(node: Node, name: str) -> IssuerRecord:

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from functools import partial
 from typing import Final
 
 import trio
@@ -23,38 +22,16 @@ RENEW_S: Final = 15
 RELEASE_S: Final = 5
 NEWS_S: Final = 60
 POLL_S: Final = 0.1
-BEST_EFFORT_STEP_S_MIN: Final = 30
 
 
 class Handover:
-    """One attempt. A failed step stops it, unless it is best-effort, as for `revoke`.
+    """One attempt, which a failed step stops. `wait_s` is the time for the holders' log heads."""
 
-    Such an attempt gives each step 30 s, or `wait_s` if that is longer, and warns of failures.
-    """
-
-    def __init__(self, plan: Plan, *, is_best_effort: bool = False, wait_s: int = WAIT_S) -> None:
+    def __init__(self, plan: Plan, *, wait_s: int = WAIT_S) -> None:
         self._plan = plan
         self._node = plan.node
-        self._is_best_effort = is_best_effort
         self._wait_s = wait_s
         self.warnings: list[str] = []
-
-    async def attempt(self, step: Callable[[], Awaitable[object]], consequence: str) -> bool:
-        """Returns whether the step succeeded."""
-        if not self._is_best_effort:
-            await step()
-            return True
-        limit_s = max(self._wait_s, BEST_EFFORT_STEP_S_MIN)
-        reason = f"that took over {limit_s} s"
-        with trio.move_on_after(limit_s):
-            try:
-                await step()
-            except HiveError as error:
-                reason = str(error)
-            else:
-                return True
-        self.warnings.append(f"{self._plan.name} {consequence}: {reason}")
-        return False
 
     async def preview(self) -> View:
         """The revocation that `run` would make."""
@@ -65,29 +42,26 @@ class Handover:
         plan = self._plan
         if not plan.is_running:
             return await self._revoke(is_drained=False)
-        not_drained = "was not drained, so keep its home for `hive retire --from`"
         async with _holding_drain(plan):
-            is_drained = await self.attempt(self._drain, not_drained)
-            await self.attempt(self._move_state, "kept its agents, tokens and histories")
+            await self._drain()
+            await self._move_state()
             if plan.moves_keys:
-                await self.attempt(self._move_keys, "kept its keys, so back them up")
-            # It may have restarted meanwhile.
-            is_drained = is_drained and await self.attempt(self._drain, not_drained)
+                await send_keys(self._node, plan.step.successor)
+            await self._drain()  # it may have restarted meanwhile
             if not (plan.is_own and plan.issuers):
-                return await self._revoke(is_drained=is_drained)
+                return await self._revoke(is_drained=True)
             shown = await self.preview()
-        await self.attempt(partial(_have_revoked, plan), "had to revoke itself")
+        await _have_revoked(plan)
         entry = self._node.roster.find(plan.subject.node)
         if entry is None or not entry.removals:
-            return await self._revoke(is_drained=is_drained)
+            return await self._revoke(is_drained=True)
         return {"revocation": entry.removals[-1].revocation.hex(), **shown, "warnings": []}
 
     async def _drain(self) -> None:
         plan = self._plan
         found = await self._node.retirement.run(plan.subject.node, Action.DRAIN, plan.step)
-        if found.notes and not self._is_best_effort:
+        if found.notes:
             raise StateError("; ".join(found.notes))
-        self.warnings += found.notes
 
     async def _move_state(self) -> None:
         """Every standby takes a standby's state, because some of it is bound to regions."""
@@ -98,9 +72,6 @@ class Handover:
         for taker in takers:
             taken = await self._node.retirement.run(taker.node, Action.TAKE_STATE, plan.step)
             self.warnings += taken.notes
-
-    async def _move_keys(self) -> None:
-        await send_keys(self._node, self._plan.step.successor)
 
     async def _revoke(self, *, is_drained: bool, is_dry_run: bool = False) -> View:
         node = self._node

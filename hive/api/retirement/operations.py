@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from typing import Annotated, Final, Literal, NotRequired, TypedDict
 
 from hive.api.admin import clones, revocations
@@ -242,7 +241,7 @@ async def revoke(
         record = revocations.find_member(node, name)
         entry = node.roster.find(Inception(record.inception))
         if entry and not node.roster.without_own_exit(entry).is_removed:
-            return await _retire_despite_obstacles(call, name, entry.member, keep, wait_s, dry_run)
+            return await _revoke_as_retired(call, name, entry.member, keep, wait_s, dry_run)
     standbys = {member.identity.hex(): member.name for member in node.standbys.members()}
     done = await clones.revoke(node, name, reason, keep, is_dry_run=dry_run, wait_s=wait_s)
     if reason == COMPROMISED and (stolen := standbys.get(done["subject"])):
@@ -250,10 +249,10 @@ async def revoke(
     return done
 
 
-async def _retire_despite_obstacles(
+async def _revoke_as_retired(
     call: Call, name: str, subject: Member, keep: Sequence[str], wait_s: int, is_dry_run: bool
 ) -> View:
-    """Runs the plan of `retire`, and warns of all that it would refuse, wait for or ask about."""
+    """Runs the plan of `retire`, with its obstacles. It only warns of the possible losses."""
     node = call.node
     record = revocations.find_member(node, subject.node.hex())
     revocations.signer_for(node, record)  # raises before anybody is asked
@@ -265,21 +264,29 @@ async def _retire_despite_obstacles(
     kept = clones.kept_clones(node, record, RETIRED, keep)
     await node.identity.head_collector.await_peers(WAIT_S / 2)
     plan = Plan(node, subject, await node.holdings.survey([subject.node]), "", kept)
-    run = Handover(plan, is_best_effort=True, wait_s=wait_s)
-    await run.attempt(partial(plan.check, detection_s=0), "could not be checked")
-    warnings += [*plan.obstacles, *plan.losses(), *plan.history_losses()]
-    if plan.obstacles and plan.is_running and plan.issuers:
-        warnings.append(f"keep its home until `hive retire {label_of(subject)} --from` has read it")
+    await plan.check()
+    # The former identity of a restored node never votes again, so keeping it saves no quorum.
+    excused = plan.vote_obstacles if kept and not plan.is_running else []
+    if obstacles := [obstacle for obstacle in plan.obstacles if obstacle not in excused]:
+        hint = f"{plan.name} was not retired. If it was stolen, revoke it as compromised"
+        raise StateError("; ".join(obstacles), hint=hint)
+    warnings += [*excused, *plan.losses(), *plan.history_losses()]
     actions = list(plan.steps())
     if plan.is_voter and plan.can_move_vote and not is_dry_run:
-        consequence = f"stays a voter until `hive retire {label_of(subject)}` moves its vote"
-        await run.attempt(partial(_move_vote_now, plan), consequence)
+        warnings += await _move_vote_now(plan)
+    run = Handover(plan, wait_s=wait_s)
     done = await (run.preview() if is_dry_run else run.run())
     call.warnings += dict.fromkeys([*warnings, *run.warnings])
     return {**done, "actions": actions, "left_behind": plan.left_behind}
 
 
-async def _move_vote_now(plan: Plan) -> None:
-    if request := await move_vote(plan, "", 0):
-        holders = ", ".join(request.get("waiting_for", ()))
-        raise StateError(f"the request `voters` awaits approval by {holders}")
+async def _move_vote_now(plan: Plan) -> list[str]:
+    """Returns a warning if a stopped node's vote must wait. A running node waits with its vote."""
+    request = await move_vote(plan, "", 0)
+    if request is None:
+        return []
+    command = f"`hive retire {label_of(plan.subject)}`"
+    reason = f"the request `voters` awaits approval by {', '.join(request.get('waiting_for', ()))}"
+    if plan.is_running:
+        raise StateError(reason, hint=f"{plan.name} was not retired; {command} waits for that")
+    return [f"{plan.name} stays a voter until {command} moves its vote: {reason}"]

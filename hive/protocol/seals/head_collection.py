@@ -11,9 +11,11 @@ longest verified log wins, so a holder that reports less takes nothing away.
 
 Headers are sent only if `may_hold` allows it (P7, P15). For a log that the asker may not hold, a
 node of the same organisation reports only the length, which the seal makes public anyway. A length
-cannot be verified, so two nodes must report it unless the subject's key is known to be safe. When a
-root holder drafts an expulsion, nodes of other organisations report such lengths too. Otherwise
-what the subject shared only with them would be cut off.
+cannot be verified. One report is enough for an agent: only the log's writer node can fill positions
+that a false report leaves open, and revoking that node closes them. For other subjects two nodes
+must report it, unless the key is known to be safe. When a root holder drafts an expulsion, nodes of
+other organisations report such lengths too. Otherwise what the subject shared only with them would
+be cut off.
 
 Each request covers a range of chain digests, and the holder reads only a slice of its logs for it.
 So neither a frame nor a pause grows with the number of logs. A request without a range is answered,
@@ -642,7 +644,7 @@ class HeadCollection(Component):
         for holder in collection.holders.values():
             for chain, length in holder.withheld.items():
                 claims.setdefault(chain, []).append(min(length, _LENGTH_MAX - 1))
-        needed = 1 if collection.command.is_key_safe else 2
+        needed = 1 if collection.command.is_key_safe or collection.command.is_agent else 2
         core, lengths, unconfirmed = self.core, dict[Digest, int](), 0
         is_excluded = self._is_other_org(collection.command.subject) or not all(
             core.access.may_hold(core.own.peer, p) for p in core.access.rules.region_prefixes()

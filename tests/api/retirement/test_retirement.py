@@ -44,8 +44,10 @@ async def refusal(world, at, name, **terms):
 
 
 async def dangers(world, name):
-    done = await world.call(FIRST, "revoke", name=name, reason="retired", dry_run=True)
-    return " ".join(done["warnings"])
+    """The obstacles that stop `revoke --reason retired`."""
+    with pytest.raises(StateError) as caught:
+        await world.call(FIRST, "revoke", name=name, reason="retired")
+    return str(caught.value)
 
 
 def step_for(world, name):
@@ -174,7 +176,8 @@ def test_a_repeat_leaves_the_replacement_alone(in_acme):
         await operators.enrol_node(world.machines[FIRST], world.add("acme-4"), WRITER)
         await world.call(FIRST, "retire", name=WRITER)
         assert "already retired" in await refusal(world, FIRST, WRITER, accept_losses=True)
-        assert "already retired" in await dangers(world, WRITER)
+        shown = await world.call(FIRST, "revoke", name=WRITER, reason="retired", dry_run=True)
+        assert "already retired" in str(shown["warnings"])
         assert world.members == (FIRST, STANDBY, "acme-4")
         with pytest.raises(NotFound, match="no node named 'me'"):
             await world.call(FIRST, "retire", name="me")

@@ -25,9 +25,11 @@ def test_rotation_and_revocation_of_an_agent(laptop: Laptop) -> None:
 def test_revoking_an_identity_that_the_home_needs_requires_confirmation(
     laptop: Laptop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    refused = laptop.type("revoke", "laptop", "--reason", "retired")
+    last = laptop.type("revoke", "laptop", "--reason", "retired", "--yes")
+    assert (last.exit_code != 0, "laptop was not retired" in last.stderr) == (True, True)
+    refused = laptop.type("revoke", "laptop")
     assert (refused.exit_code, "--yes" in refused.stderr) == (1, True)
-    assert "permanently:\n- writes on this node" in refused.stderr
+    assert "until `hive keys rotate`:\n- writes on this node" in refused.stderr
     assert laptop.type("revoke", "me").exit_code == 1
     monkeypatch.setattr("cli.common.session._is_person", lambda: True)
     assert laptop.type("revoke", "me", stdin="n\n").exit_code == 1

@@ -175,13 +175,14 @@ def test_a_seal_includes_only_log_heads_that_are_verified_or_confirmed_by_a_seco
     async def check_answers(issuer, web, db):
         scribe = web.node.identity.renewal.agents()["scribe"].record
 
-        async def sealed(lie, liars=(db,), reason="compromised"):
+        async def sealed(lie, liars=(db,)):
             with monkeypatch.context() as patch:
                 for part in (each.node.peer.head_collection for each in liars):
                     patch.setattr(
                         part, "_page", lambda *a, honest=part._page: (lie(honest(*a)[0]), b"")
                     )
-                collected = await issuer.node.identity.head_collector.collect(scribe, reason, 60)
+                collector = issuer.node.identity.head_collector
+                collected = await collector.collect(scribe, "compromised", 60)
             seal = seal_of(issuer.node.store, [], collected)
             states = [each.state for each in collected.unanswered]
             return sorted(each.last_sequence for each in seal), states, collected.unconfirmed_count
@@ -196,9 +197,9 @@ def test_a_seal_includes_only_log_heads_that_are_verified_or_confirmed_by_a_seco
 
         whole = [4, 20]  # a region-restricted log is sealed at its length plus one
         assert await sealed(lambda page: page) == (whole, [], 0)
-        assert await sealed(boasting) == (whole, [], 3)
-        assert await sealed(denying) == ([20], [], 1)
-        assert await sealed(denying, reason="retired") == (whole, [], 0)
+        # A false length counts only where this node cannot verify it: not for commons/ferry.
+        assert await sealed(boasting) == ([20, 10**9 + 1, 10**9 + 1], [], 1)
+        assert await sealed(denying) == (whole, [], 0)
         assert await sealed(inflated) == (whole, ["invalid"], 0)
         assert await sealed(inflated, (web, db)) == ([4], ["invalid", "invalid"], 0)
         assert await sealed(gapped, (web, db)) == ([4], ["invalid", "invalid"], 0)

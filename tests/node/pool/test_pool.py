@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from hive.errors import ConfigError, Conflict
+from hive.errors import ConfigError, Conflict, StateError
 from hive.node.config import NodeConfig
 from hive.node.monitoring import health
 from hive.node.monitoring.currency import is_ready_for_reads
@@ -83,10 +83,12 @@ def test_the_last_node_goes_on_once_the_lost_ones_are_revoked(in_pool):
         await world.call(other, "claim", name="task", ttl_s=900)
         await world.crash(primary)
         await world.crash(follower)
-        await retire(world, other, primary)
+        with pytest.raises(StateError, match="the voters have no quorum"):
+            await retire(world, other, "acme-1")
+        await world.call(other, "revoke", name=primary, wait_s=1)
         await world.advance(15)
         assert follower in outage(world, other)
-        await retire(world, other, follower)
+        await world.call(other, "revoke", name=follower, wait_s=1)
         await await_ready(world, [other])
         await world.call(other, "remember", text="Alone")
         with pytest.raises(Conflict):
