@@ -42,9 +42,9 @@ def _selection(function: Callable[..., None]) -> Callable[..., None]:
 def cut_off() -> None:
     """List, restore or drop what a revocation, a fork or a new policy cut off.
 
-    Such entries are hidden from every answer. Each node that held them keeps them for
-    `cut_off_keep_s` (30 days by default). These commands see your organisation's. `list` and
-    `restore` also see those of expelled organisations.
+    Such entries are hidden from every answer. Each node that held them keeps them until somebody
+    drops or forgets them. These commands see your organisation's. `list`, `restore` and
+    `drop --local` also see those of expelled organisations.
     """
 
 
@@ -95,7 +95,7 @@ def restore(session: Session, **options: Any) -> None:
 @click.option("--local", is_flag=True, help="Only on this node; this needs no agent.")
 @click.option("-y", "--yes", is_flag=True, help="Drop by filter without asking.")
 def drop(session: Session, yes: bool, **options: Any) -> None:
-    """Erase cut-off entries on every node before their time is up.
+    """Erase cut-off entries on every node.
 
     Give IDS or filters. Other versions and re-issues stay; `hive forget` erases those too.
     The bytes leave each node's files with its next erasure pass.
@@ -135,7 +135,7 @@ def _table(entries: Sequence[Mapping[str, Any]]) -> str:
             each["namespace"],
             _author(each),
             each["cause"],
-            moment(each["kept_until_ms"]),
+            moment(each["kept_until_ms"]) if each["kept_until_ms"] else "-",
             (each["restored_as"] or "-")[:12],
             line(each["text"] or _targets(each["body"]), TEXT_WIDTH),
         )

@@ -139,9 +139,9 @@ class NodeConfig:
     erase_within_s: int = 86_400
     """Seconds within which forgotten or expired text leaves this node's files, from 1 to a year.
     Each pass rewrites the store; passes are at least half of this time apart."""
-    cut_off_keep_s: int = 2_592_000
-    """Seconds for which entries that a revocation or a fork cut off are kept, hidden, so that
-    `hive cut-off restore` can bring them back. From 1 to ten years; the default is 30 days."""
+    cut_off_keep_s: int = 0
+    """If set, this node erases the entries that a revocation, a fork or a policy cut off after this
+    many seconds, up to ten years. With 0, they stay until somebody drops or forgets them."""
     offline_recall_days: int = 90
     """Days for which the organisation's nodes still recall after their records have expired, from 0
     to 3,650. Set it on each issuer node, which writes it into the node records that it signs."""
@@ -249,8 +249,8 @@ class NodeConfig:
         if not 1 <= self.erase_within_s <= ERASE_WITHIN_S_MAX:
             hint = f"use 1 to {ERASE_WITHIN_S_MAX}; the default is 86400 (24 hours)"
             raise ConfigError(f"erase_within_s is out of range: {self.erase_within_s}", hint=hint)
-        if not 1 <= self.cut_off_keep_s <= CUT_OFF_KEEP_S_MAX:
-            hint = f"use 1 to {CUT_OFF_KEEP_S_MAX}; the default is 2592000 (30 days)"
+        if not 0 <= self.cut_off_keep_s <= CUT_OFF_KEEP_S_MAX:
+            hint = f"use 0 to {CUT_OFF_KEEP_S_MAX}; the default, 0, keeps them"
             raise ConfigError(f"cut_off_keep_s is out of range: {self.cut_off_keep_s}", hint=hint)
         if not 0 <= (days := self.offline_recall_days) <= OFFLINE_RECALL_DAYS_MAX:
             hint = f"use 0 to {OFFLINE_RECALL_DAYS_MAX}; the default is 90"

@@ -17,7 +17,7 @@ OTHER_FAULTS: Final = (
     *("absent-founder", "offline", "restore-backup", "retire-node", "hand-over"),
     *("rotate-issuer", "roll-setting", "full-disk", "hung-disk"),
     *("over-quota", "backlog", "narrow-interest"),
-    *("interrupt-reads", "lose-namespace", "revert-beside", "misreport"),
+    *("interrupt-reads", "lose-namespace", "revert-beside", "misreport", "revoke-apart"),
 )
 """A run counts these too."""
 DEPLOYMENT_FEATURES: Final = ("pool", "standby", "sync", "token", "residency", "full-disk")

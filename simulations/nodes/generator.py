@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from hive.wire.randomness import Stream
 
 from .deployment_shapes import Deployment, draw_deployment
-from .deployments.generator import add_last_steps, add_misreport, add_obstacles
+from .deployments.generator import add_last_steps, add_misreport, add_obstacles, add_revocations
 from .features import FAULTS, FEATURES, SHARING, ClientSettings
 from .life_cycle.rare_pairs import draw_ending
 from .script import (
@@ -251,7 +251,8 @@ def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
         return script
     script = add_obstacles(Stream(seed, "obstacles"), script)
     script = add_last_steps(Stream(seed, "last steps"), script)
-    return add_misreport(Stream(seed, "misreport"), script)
+    script = add_misreport(Stream(seed, "misreport"), script)
+    return add_revocations(Stream(seed, "revocations"), script)
 
 
 def _draw_memory_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:

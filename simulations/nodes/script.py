@@ -126,6 +126,7 @@ DEPLOYMENT_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "lose-namespace": ("way peer", ""),
     "revert-beside": ("peer", ""),
     "misreport": ("state peer", ""),
+    "revoke-apart": ("peer", ""),
 }
 ADDED_OPTIONS: Final = ("amid", "rule", "regional")
 """Only `simulations.nodes.deployments.generator` draws these."""

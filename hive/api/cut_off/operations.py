@@ -67,7 +67,7 @@ class CutOffEntry(TypedDict):
     body: dict[str, Any]
     cause: Annotated[str, "The reason of the revocation, `policy`, `fork`, or `replaced`."]
     cut_at_ms: int
-    kept_until_ms: int
+    kept_until_ms: Annotated[int | None, "Null unless `cut_off_keep_s` is set."]
     restored_as: str | None
 
 
@@ -119,7 +119,9 @@ async def cut_off_restore(
     run = Restoration(call)
     async with call.shared.editing:
         await call.node.driver.wait_for_writes()
-        selected, more = await _select(call, ids, prefix, author, all, is_restore=True)
+        selected, more = await _select(
+            call, ids, prefix, author, all, with_restored=False, with_expelled=True
+        )
         selected = with_targets(call, selected)
         if not (agent or dry_run):
             await _extend_default_agent(call, selected)
@@ -196,7 +198,9 @@ async def cut_off_drop(
 ) -> View:
     """Erase cut-off deltas on every node now, up to 4,096 a call. Their re-issues stay."""
     async with call.shared.editing:
-        selected, more = await _select(call, ids, prefix, author, all, is_restore=False)
+        selected, more = await _select(
+            call, ids, prefix, author, all, with_restored=True, with_expelled=local
+        )
         entries = await paced_map(lambda kept: _entry(call, kept), selected)
         if selected and not local:
             call.agent = find_agent(call.node, agent)
@@ -232,11 +236,18 @@ async def _drop_everywhere(call: Call, selected: Sequence[CutOff], dry_run: bool
 
 
 async def _select(
-    call: Call, ids: Sequence[str], prefix: str, author: Author, is_all: bool, *, is_restore: bool
+    call: Call,
+    ids: Sequence[str],
+    prefix: str,
+    author: Author,
+    is_all: bool,
+    *,
+    with_restored: bool,
+    with_expelled: bool,
 ) -> tuple[list[CutOff], bool]:
     """The deltas that a request names, and whether more match.
 
-    A restore takes an expelled organisation's only by id or name, as they may be a thief's.
+    An expelled organisation's are selected only by id or name, as they may be a thief's.
     """
     if bool(ids) == bool(prefix or author or is_all):
         raise ConfigError(
@@ -244,7 +255,7 @@ async def _select(
             hint="give either ids, or --author, --prefix or --all; see `hive cut-off list`",
         )
     if ids:
-        find = partial(find_cut_off, call, with_expelled=is_restore)
+        find = partial(find_cut_off, call, with_expelled=with_expelled)
         named = await paced_map(lambda id: _require_text(call, find(id)), ids)
         return list({kept.delta.id: kept for kept in named}.values()), False
     found = await _matching(
@@ -252,8 +263,8 @@ async def _select(
         prefix,
         author,
         ITEM_COUNT_MAX + 1,
-        with_restored=not is_restore,
-        with_expelled=is_restore and bool(author),
+        with_restored=with_restored,
+        with_expelled=with_expelled and bool(author),
     )
     return found[:ITEM_COUNT_MAX], len(found) > ITEM_COUNT_MAX
 

@@ -130,8 +130,7 @@ async def _admissible(call: Call, missing: Missing) -> AsyncGenerator[tuple[byte
 def cut_off_warning(count: int) -> str:
     return (
         f"a revocation, a fork or a reset cut off {count:,} of the entries, which this node now "
-        "keeps for a limited time: read them with `hive cut-off list`, and run `hive cut-off "
-        "restore --all`"
+        "keeps hidden: read them with `hive cut-off list`, and run `hive cut-off restore --all`"
     )
 
 

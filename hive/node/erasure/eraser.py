@@ -298,8 +298,8 @@ class Eraser:
         They expire only once a freshness statement confirms the clock, so this waits briefly for
         one.
         """
-        oldest, facades = self._store.cut_offs(1), self._driver.facades
-        if oldest and facades.history.kept_until_ms(oldest[0]) <= facades.retention.confirmed_ms():
+        facades = self._driver.facades
+        if facades.history.has_timed_out_entries(facades.retention.confirmed_ms()):
             with trio.move_on_after(FRESHNESS_WAIT_S):
                 await until(facades.network.is_fresh_within_org)
             await self.sweep_cut_off()

@@ -89,8 +89,14 @@ class History:
         """True if a cut-off delta has its body and no erasure of it is due."""
         return self._keeper.is_restorable(kept)
 
-    def kept_until_ms(self, kept: CutOff) -> int:
+    def kept_until_ms(self, kept: CutOff) -> int | None:
+        """None unless `cut_off_keep_s` is set."""
         return self._keeper.kept_until_ms(kept)
+
+    def has_timed_out_entries(self, now_ms: int) -> bool:
+        """Whether a sweep would erase one of the oldest cut-off deltas for its age."""
+        oldest = self._core.reader.cut_offs(cut_off.PAGE_COUNT)
+        return any(self._keeper.has_timed_out(kept, now_ms) for kept in oldest)
 
     def cause(self, kept: CutOff) -> str:
         """Why a delta was cut off: a revocation's reason, `policy`, `fork` or `replaced`."""
@@ -128,13 +134,13 @@ class History:
     def is_late_write(self, kept: CutOff) -> bool:
         """Whether it is a retired node's write that may be restored without the operator.
 
-        It must have arrived within the keep period, because a discarded disk can sign any date.
+        It must have arrived within `LATE_WRITE_MS`, because a discarded disk can sign any date.
         """
         delta = kept.delta
         if not self.awaits_restore(kept) or self.is_held(delta):
             return False
         retired_ms = sealed_forgets.retired_at_ms(self._core, delta)
-        is_recent = kept.cut_at_ms <= retired_ms + self._keeper.keep_ms
+        is_recent = kept.cut_at_ms <= retired_ms + sealed_forgets.LATE_WRITE_MS
         return is_recent and sealed_forgets.is_late_write(self._core, delta)
 
     def open_targets(self, forget: Delta) -> dict[DeltaId, Header]:

@@ -41,8 +41,8 @@ class ExpiryConfig:
     """Deltas examined per sweep (at most twice this). While more remain, sweeps run every second.
     Higher values clear a backlog sooner but block the peer for longer. 64–8,192.
     """
-    cut_off_keep_ms: int = 30 * 86_400_000
-    """How long the deltas that a fork or a seal cut off are kept."""
+    cut_off_keep_ms: int = 0
+    """How long cut-off deltas are kept. With 0, they stay until somebody erases them."""
 
     def __post_init__(self) -> None:
         if self.sweep_interval_us < 1 or self.looked_at_max < 2:

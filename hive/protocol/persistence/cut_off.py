@@ -1,9 +1,13 @@
 """Keeps the deltas that truncation removes from a log, until they are deliberately erased (P17).
 
 A log is truncated after a fork or a revocation. The store keeps the removed deltas, with the
-time of the truncation. Their bodies are erased when the keep period ends, when retention or
-residency requires it, or when any version or reissue of the memory is forgotten. A forget of an
-original also applies to its reissues, in whatever order they arrive.
+time of the truncation. Their bodies are erased when they are dropped, when expiry, retention or
+residency requires it, when any version or reissue of the memory is forgotten, or at the end of a
+keep period that the operator has set. A forget of an original also applies to its reissues, in
+whatever order they arrive.
+
+The header of a forgotten delta stays, as in a log, because it links the memory's versions. That of
+a dropped or expired delta goes after `HEADER_KEEP_MS`, so that a thief's entries leave nothing.
 
 These erasures are derived from durable state: immediately after the write that causes them, and
 again by a periodic sweep, which covers crashes and failed writes.
@@ -44,11 +48,13 @@ from hive.protocol.ports import (
 from hive.protocol.state.abandoned import is_abandoned
 from hive.protocol.state.handed_over import with_handed_over
 from hive.trust.identity.departures import departures
+from hive.trust.records import DAY_MS
 from hive.trust.verification.state import TrustState
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now, hlc_wall_ms
 from hive.wire.ids import DeltaId, RecordId
 
 DROPPED_META: Final = "dropped/"
+HEADER_KEEP_MS: Final = 30 * DAY_MS
 PAGE_COUNT: Final = 512
 """Cut-off deltas, and reissues, that one step of the sweep looks at."""
 
@@ -155,14 +161,12 @@ class CutOffKeeper:
         is_excluded = core.holding.is_excluded_by_policy(entry.namespace)
         return is_excluded or is_held_for_others(core, entry)
 
-    @property
-    def keep_ms(self) -> int:
-        """The length of the keep period."""
-        return self._config.cut_off_keep_ms
-
-    def kept_until_ms(self, kept: CutOff) -> int:
-        """When the keep period ends. A clock that was behind at the truncation does not shorten
-        it. Nobody chose to cut off an abandoned write, so that is kept until it is restored."""
+    def kept_until_ms(self, kept: CutOff) -> int | None:
+        """When the keep period ends; None without one. A clock that was behind at the truncation
+        does not shorten it. Nobody chose to cut off an abandoned write, so that is kept until it
+        is restored."""
+        if not self._config.cut_off_keep_ms:
+            return None
         core = self._core
         delta = kept.delta
         since_ms = max(kept.cut_at_ms, hlc_wall_ms(delta.header.hlc))
@@ -177,14 +181,29 @@ class CutOffKeeper:
         return bool(kept.delta.body) and self._erasure_of(kept, ()) is None
 
     def _erasure_of(self, kept: CutOff, erased: Container[DeltaId]) -> Write | None:
-        header, expiry = kept.delta.header, self._expiry
-        is_over = expiry.is_past(self.kept_until_ms(kept))
-        if self._must_erase(header) or (is_over and not self._marks_replaced(kept)):
+        is_over = self._is_over(kept) or self._is_spent_header(kept)
+        if self._must_erase(kept.delta.header) or (is_over and not self._marks_replaced(kept)):
             return DropCutOff(kept.delta.id)
         if not kept.delta.body:
             return None
         is_due = self._goes_alone(kept) or self._is_forgotten(kept, erased)
         return DropBody(kept.delta.id) if is_due else None
+
+    def has_timed_out(self, kept: CutOff, now_ms: int) -> bool:
+        """Whether a sweep would erase the delta for its age, once the clock is confirmed."""
+        until_ms = self.kept_until_ms(kept)
+        if until_ms is not None and until_ms <= now_ms:
+            return True
+        return bool(kept.delta.body) and self._expiry.is_hidden(kept.delta.header)
+
+    def _is_over(self, kept: CutOff) -> bool:
+        until_ms = self.kept_until_ms(kept)
+        return until_ms is not None and self._expiry.is_past(until_ms)
+
+    def _is_spent_header(self, kept: CutOff) -> bool:
+        if kept.delta.body or self._config.cut_off_keep_ms:
+            return False
+        return self._expiry.is_past(kept.cut_at_ms + HEADER_KEEP_MS) and self._goes_alone(kept)
 
     def _marks_replaced(self, kept: CutOff) -> bool:
         """Whether the header alone shows that a version in a log was replaced, and so must stay."""
@@ -200,8 +219,7 @@ class CutOffKeeper:
         """Whether a cut-off delta expired or was dropped by id. Neither erases later versions."""
         header = replace(kept.delta.header, kind=Kind.MEMORY)  # a cut-off forget can be dropped
         is_dropped = self._is_named_by_forget(drop_target(kept.delta.id), header)
-        is_over = self._expiry.is_past(self.kept_until_ms(kept))
-        return is_dropped or is_over or self._expiry.has_ended(kept.delta.header)
+        return is_dropped or self._is_over(kept) or self._expiry.has_ended(kept.delta.header)
 
     def _is_forgotten(self, kept: CutOff, erased: Container[DeltaId]) -> bool:
         core, id, header = self._core, kept.delta.id, kept.delta.header
@@ -361,9 +379,9 @@ class CutOffKeeper:
         self._after = page[-1].position if len(page) == PAGE_COUNT else None
         self._after_pair = pairs[-1] if len(pairs) == PAGE_COUNT else None
         has_more = self._after or self._after_pair
-        interval_us = min(
-            self._config.sweep_interval_us, self._config.cut_off_keep_ms * MILLISECOND_US
-        )
+        interval_us = self._config.sweep_interval_us
+        if keep_ms := self._config.cut_off_keep_ms:
+            interval_us = min(interval_us, keep_ms * MILLISECOND_US)
         self._sweep_at_us = now.monotonic_us + (SECOND_US if has_more else interval_us)
         dropped = [
             each

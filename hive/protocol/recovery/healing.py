@@ -38,6 +38,8 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_at,
 from hive.wire.ids import Digest, Inception, PeerId
 
 STEP_US: Final = 20 * MILLISECOND_US
+BRANCH_SEARCH_MS: Final = 30 * 86_400_000
+"""For this long after a healed fork, each start asks the peers for more of its branches."""
 REVIEW_US: Final = SECOND_US // 4
 PAUSE_US_MAX: Final = 30 * SECOND_US
 GRACE_US: Final = SECOND_US // 2
@@ -88,9 +90,10 @@ class Healing(Component):
         withdrawn = self.core.quarantine.withdrawn.by_id.values()
         if withdrawn:
             self._pass_at_us = now.monotonic_us
-        kept_ms = now.wall_us // MILLISECOND_US - self._dispatcher.write_queue.cut_off.keep_ms
+        since_ms = now.wall_us // MILLISECOND_US - BRANCH_SEARCH_MS
         if any(
-            self._is_own(each.header) and hlc_wall_ms(each.last_hlc) > kept_ms for each in withdrawn
+            self._is_own(each.header) and hlc_wall_ms(each.last_hlc) > since_ms
+            for each in withdrawn
         ):
             self.branches.start(now)
 

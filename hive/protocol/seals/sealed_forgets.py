@@ -11,6 +11,8 @@ must also be older than the revocation.
 
 from __future__ import annotations
 
+from typing import Final
+
 from hive.memory.deltas.delta import Delta, Header, Kind
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.policy.decisions import ALLOW
@@ -18,13 +20,16 @@ from hive.protocol.core import Core
 from hive.protocol.ingress.batches import forgets_in
 from hive.protocol.persistence.cut_off import header_of
 from hive.protocol.ports import Forget, PutForget
-from hive.trust.records import RevocationRecord
+from hive.trust.records import DAY_MS, RevocationRecord
 from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.verdicts import Sealed
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.checks import begins_ms
 from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, RecordId
+
+LATE_WRITE_MS: Final = 30 * DAY_MS
+"""A retired node's write that is found later than this after the retirement needs the operator."""
 
 
 def _signers(core: Core, delta: Delta) -> tuple[Chain | None, Chain | None, int]:

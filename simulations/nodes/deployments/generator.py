@@ -25,6 +25,7 @@ INTERRUPTION_PERCENT: Final = 40
 LOSS_PERCENT: Final = 40
 REVERT_PERCENT: Final = 50
 MISREPORT_PERCENT: Final = 50
+SEAL_PERCENT: Final = 25
 OPTION_OF: Final = {
     "deploy": "regional",
     "roll-setting": "rule",
@@ -58,6 +59,17 @@ def add_misreport(stream: Stream, script: Sequence[Step]) -> tuple[Step, ...]:
     ((node, peer),) = stream.sample(states[state], 1)
     number = max(step.number for step in script) + 1
     return (*script, Step(number, node, "misreport", {"state": state, "peer": peer}))
+
+
+def add_revocations(stream: Stream, script: Sequence[Step]) -> tuple[Step, ...]:
+    """Appends a step that revokes a writer's agents. It is the last, because weeks pass in it."""
+    deployment = Deployment.of(script)
+    is_possible = deployment.writers and len(script) >= 3 * OPENING_COUNT and not is_sharing(script)
+    if not is_possible or stream.below(100) >= SEAL_PERCENT:
+        return tuple(script)
+    (node,) = stream.sample(list(deployment.issuers), 1)
+    number = max(step.number for step in script) + 1
+    return (*script, Step(number, node, "revoke-apart", {"peer": deployment.writers[0]}))
 
 
 class _Generator:

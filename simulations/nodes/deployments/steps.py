@@ -21,6 +21,7 @@ from .losses import Losses
 from .misreports import misreport
 from .obstacles import Obstacles
 from .reverts import revert_beside_writer
+from .seals import revoke_apart
 from .slow_reads import interrupt_reads
 
 _OLDEST_TOKEN: Final = Step(0, FOUNDER, "token-revoke")
@@ -50,6 +51,7 @@ class DeploymentSteps:
             "lose-namespace": Losses(session, self.guarantees).run,
             "misreport": partial(misreport, session),
             "revert-beside": partial(revert_beside_writer, session, self.guarantees),
+            "revoke-apart": partial(revoke_apart, session),
         }
         self._is_region_in_use = False
         self.invite_restored_standbys = self._disruptions.invite_restored_standbys

@@ -104,7 +104,7 @@ def test_a_restore_is_idempotent_and_keeps_content_dates_versions_and_links(home
             page = await scene.call("cut_off_list", count=4, author="scribe")
             assert {each["cause"] for each in page["entries"]} == {"retired"}
             entry = page["entries"][0]
-            assert entry["kept_until_ms"] - entry["cut_at_ms"] == 30 * DAY_MS
+            assert entry["kept_until_ms"] is None
             assert len(await scene.kept(cursor=page["cursor"])) == 3
             assert await scene.is_on_disk("gate one"), "an erasure pass keeps it"
             with pytest.raises(Refused, match="revoked"):
@@ -287,7 +287,7 @@ def test_a_restore_does_not_extend_retention_and_cut_off_deltas_expire(home, ske
     ids = []
     run(main)
     with pytest.raises(ConfigError, match="cut_off_keep_s"):
-        NodeConfig(cut_off_keep_s=0)
+        NodeConfig(cut_off_keep_s=-1)
 
 
 def test_the_commands_work_with_no_node_running(home):

@@ -135,6 +135,9 @@ def test_a_server_restores_what_an_expulsion_cut_off_in_a_project_without_the_fo
             assert (await hub.call("cut_off_restore", author="cy"))["restored_count"] == count
         (memory,) = (await hub.call("list", prefix=""))["memories"]
         assert memory["text"] == "zqport 9"
+        assert not (await hub.call("cut_off_drop", all=True, local=True))["entries"]
+        shown = await hub.call("cut_off_drop", author="cy", local=True, dry_run=True)
+        assert len(shown["entries"]) == 2
         await hub.call("forget", ids=[memory["id"]])
         assert not await hub.has_on_disk("zqport")
 

@@ -10,6 +10,7 @@ from hive import NotFound, StateError
 from hive.graph.model import format_time
 from hive.graph.storage.index import GraphIndex
 from hive.importers.formats.records import record_of
+from hive.node import config
 from hive.protocol.recovery.catch_up import CatchUp
 
 KEY = {"key": "code", "namespace": "commons"}
@@ -208,6 +209,10 @@ def test_a_cut_off_version_does_not_make_the_one_before_it_current(in_world):
         assert (await b("get", **KEY))["state"] == "superseded"
 
         await world.advance(5)  # acme-1 fetches the cut-off entries, and its 30 days begin
+        for node in world.names:
+            await world.stop(node)
+            config.amend(world.machines[node].home.config_file, cut_off_keep_s=30 * 86_400)
+            await world.restart(node)
         await world.jump(31)
         await world.settle()
         await assert_erased(world, "last 2")

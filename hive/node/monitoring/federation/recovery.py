@@ -159,7 +159,9 @@ def cut_off_findings(node: Node, count_max: int | None = None) -> list[Finding]:
     forgets = [each for each in kept if history.open_targets(each.delta)]
     if not (writes or forgets):
         return []
-    until = iso_time(min(map(history.kept_until_ms, writes + forgets)))
+    detail = f"writes: {len(writes)}, forgets: {len(forgets)}"
+    if ends_ms := list(filter(None, map(history.kept_until_ms, writes + forgets))):
+        detail += f"; kept until {iso_time(min(ends_ms))}"
     remedy = (
         "Read them with `hive cut-off list`. If no thief wrote them, run `hive "
         "cut-off restore --all`; otherwise `hive cut-off drop ID`."
@@ -169,6 +171,6 @@ def cut_off_findings(node: Node, count_max: int | None = None) -> list[Finding]:
             cause="A revocation cut off entries of this organisation. Such writes are hidden, "
             "and such forgets hold only on some nodes.",
             remedy=remedy,
-            detail=f"writes: {len(writes)}, forgets: {len(forgets)}; kept until {until}",
+            detail=detail,
         )
     ]
