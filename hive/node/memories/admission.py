@@ -136,10 +136,10 @@ async def require_admissible(
         return Admission([], is_allowed=True)
     kinds = [each.kind for each in summaries]
     settings = (node.settings, *pool_settings)
-    require_interest(node, settings, namespace, kinds)
     try:
         sets_expiry = any(each.sets_expiry for each in summaries)
         is_allowed = require_rights(node, agent, namespace, kinds, sets_expiry)
+        require_interest(node, settings, namespace, kinds)
         credentials = [each.credential for each in summaries]
         warnings = _screen(node, pool_settings, namespace, credentials, name_of)
         require_quota(node, agent, namespace, kinds, sum(each.size for each in summaries))
