@@ -8,7 +8,7 @@ import pytest
 from hive import HiveError, NotFound, connect
 from hive.node.home import Home
 from hive.node.migrations import saved_import_history
-from tests.compatibility.release import PROTOCOL_6, PROTOCOL_7, since
+from tests.compatibility.release import LAST_RELEASE, PROTOCOL_4, PROTOCOL_6, PROTOCOL_7, since
 from tests.support.postgres.postgres_world import is_in_files, sql
 from tests.support.tiers import first_by_default
 
@@ -85,6 +85,15 @@ def test_backup_and_key_backup_restore_a_home(hive, expected):
     hive("restore acme.backup --home restored")
     line = "keys recover acme.keys --home restored --backup-passphrase-fd"
     assert_includes(hive(line), expected[line])
+    assert_whole_and_writable(hive, "restored", expected["acme"])
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("commit", [PROTOCOL_4, LAST_RELEASE])  # the first has no record index
+def test_one_command_restores_a_home_with_its_keys(hive, expected):
+    line = "restore acme.backup --keys acme.keys --home restored"
+    assert hive(f"{line} --dry-run --backup-passphrase-fd")["keys_checked"]
+    hive(f"{line} --backup-passphrase-fd")
     assert_whole_and_writable(hive, "restored", expected["acme"])
 
 

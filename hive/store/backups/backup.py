@@ -44,6 +44,7 @@ from hive.store.lmdb.integrity import (
     require_sound_file,
     require_sound_pages,
 )
+from hive.store.lmdb.read_only import ReadOnlyReader
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.schema import load_counters
 from hive.store.lmdb.store import (
@@ -201,7 +202,7 @@ def opened_backup(backup: Path) -> Iterator[LmdbReader]:
     config = LmdbStoreConfig()
     env, tables = open_environment(backup, config, is_readonly=True)
     try:
-        yield LmdbReader(env, tables, config.map_bytes_max)
+        yield ReadOnlyReader(env, tables, config.map_bytes_max)
     finally:
         env.close()
 

@@ -10,6 +10,7 @@ import fcntl
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
+from functools import cached_property
 from pathlib import Path
 
 from hive.errors import StoreError
@@ -35,7 +36,29 @@ def refusal() -> StoreError:
     return StoreError("the store cannot be written: this home is read-only", hint=CLOSED_HINT)
 
 
-class ReadOnlyStore(LmdbStore):
+class ReadOnlyReader(LmdbReader):
+    """Reads a file that must stay unchanged. A missing record index is built in memory."""
+
+    @cached_property
+    def _is_indexed(self) -> bool:
+        with self.view() as (txn, tables):
+            return is_caught_up(txn, tables)
+
+    @cached_property
+    def _overlay(self) -> MemoryStore:
+        overlay = MemoryStore()
+        if not self._is_indexed:
+            overlay.apply([PutRecord(*record) for record in self.records_by_id()])
+        return overlay
+
+    def record_index(
+        self, prefix: bytes, *, descending: bool = False
+    ) -> Iterator[tuple[bytes, bytes]]:
+        index = super().record_index if self._is_indexed else self._overlay.record_index
+        return index(prefix, descending=descending)
+
+
+class ReadOnlyStore(ReadOnlyReader, LmdbStore):
     """Shares the directory's lock with other readers, so that no writer changes the file."""
 
     is_read_only = True
@@ -48,11 +71,6 @@ class ReadOnlyStore(LmdbStore):
             env, tables = open_environment(directory, self.config, is_readonly=True)
             stack.callback(env.close)
             LmdbReader.__init__(self, env, tables, self.config.map_bytes_max)
-            self._overlay = MemoryStore()
-            with self.snapshot() as txn:
-                self._is_indexed = is_caught_up(txn, tables)
-            if not self._is_indexed:  # its record index is behind
-                self._overlay.apply([PutRecord(*each) for each in self.records_by_id()])
             self._opened = stack.pop_all()
 
     def apply(self, writes: Sequence[Write]) -> None:
@@ -80,12 +98,6 @@ class ReadOnlyStore(LmdbStore):
 
     def record(self, id: RecordId) -> bytes | None:
         return super().record(id) or self._overlay.record(id)
-
-    def record_index(
-        self, prefix: bytes, *, descending: bool = False
-    ) -> Iterator[tuple[bytes, bytes]]:
-        index = super().record_index if self._is_indexed else self._overlay.record_index
-        return index(prefix, descending=descending)
 
     def reindex(self, *, is_dry_run: bool = False) -> int:
         if not is_dry_run:
