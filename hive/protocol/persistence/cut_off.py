@@ -158,8 +158,7 @@ class CutOffKeeper:
 
     def _must_erase(self, entry: Head | Header) -> bool:
         core = self._core
-        is_excluded = core.holding.is_excluded_by_policy(entry.namespace)
-        return is_excluded or is_held_for_others(core, entry)
+        return core.policies.is_retired(entry.namespace) or is_held_for_others(core, entry)
 
     def kept_until_ms(self, kept: CutOff) -> int | None:
         """When the keep period ends; None without one. A clock that was behind at the truncation

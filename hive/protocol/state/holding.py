@@ -68,11 +68,7 @@ class Holding:
         return not access.is_resident(namespace)
 
     def is_excluded_by_policy(self, namespace: str) -> bool:
-        """Whether the owners have approved that this node erases a namespace.
-
-        Only then does it also erase the cut-off deltas there. Those are not handed over, so a
-        mistyped setting could otherwise destroy their only copy.
-        """
+        """Whether the owners have approved that this node erases a namespace."""
         access = self._access
         policy = access.policies.of(namespace)
         if access.policies.is_retired(namespace):

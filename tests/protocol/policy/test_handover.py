@@ -55,7 +55,7 @@ def test_nothing_is_erased_until_some_node_may_hold_it(world):
     assert holds(asia, ids)
 
 
-def test_a_handover_keeps_nothing_and_erases_what_a_seal_cut_off(world):
+def test_a_handover_keeps_nothing_and_erases_what_a_seal_cut_off(world, monkeypatch):
     cut = world.write(world.us, "acme/x").ids
     handed_over = world.write(world.eu, "acme/x").ids
     world.until(lambda: holds(world.eu, cut) and holds(world.us, handed_over))
@@ -66,9 +66,13 @@ def test_a_handover_keeps_nothing_and_erases_what_a_seal_cut_off(world):
     )
     world.ask(world.eu, AdmitRecords((revocation,)))
     world.until(lambda: world.us.store.cut_off(cut[0]))
+    monkeypatch.setattr(Handover, "_keeps", lambda *arguments: False)
     world.enact("acme/x", EU)
     world.until(lambda: not world.us.store.namespaces())
+    world.run(70)
     assert world.us.store.cut_off(handed_over[0]) is None
+    assert world.us.store.cut_off(cut[0]).delta.body
+    monkeypatch.undo()
     world.until(lambda: not world.us.store.cut_offs(1), 120)
     assert world.eu.store.cut_off(cut[0]).delta.body
 
