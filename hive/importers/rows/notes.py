@@ -138,6 +138,8 @@ class _Note:
                 whole.add(outline)
             elif reason:
                 hidden |= {item.content: reason for item in items if not self._is_stored(item)}
+            else:
+                self._pieces.drop_titles(outline, lambda item: item.content in withheld)
         is_fixed = _among([x for x in self._records if not may_update or self._is_fixed(x)])
 
         def stays_apart(row: Row) -> bool:

@@ -70,8 +70,17 @@ class Pieces:
     def together(self, outline: Row, items: Sequence[Row]) -> Row:
         """The outline with only these items."""
         text = "\n".join(item.passages[0] for item in items)
-        heading = outline.item.text.removesuffix(outline.passages[0])
-        return self._row(outline, heading + text, outline.item.source, (text,))
+        return self._row(outline, _headings(outline) + text, outline.item.source, (text,))
+
+    def drop_titles(self, outline: Row, is_withheld: Test) -> None:
+        """Takes the first line of a withheld parent out of the headings of the other items."""
+        items = self.outlines[outline]
+        parents = (item for item, after in pairwise(items) if _is_parent(item, after))
+        titles = {_title(item.passages[0]) for item in parents if is_withheld(item)}
+        for at, item in enumerate(items if titles else ()):
+            (text,) = item.passages
+            if any(title in _headings(item) for title in titles):
+                items[at] = self._row(item, _headings(outline) + text, item.item.source, (text,))
 
     def unjoined(self) -> list[Row]:
         """The pieces without any new join."""
@@ -105,12 +114,19 @@ class Pieces:
         else:
             is_sentence = _ITEM.match(first) or not _BLOCK.match(first)
             introduces = bool(is_sentence and _CODE.match(second)) and "```" not in first
-        heading = lead_in.item.text.removesuffix(first)
-        if not introduces or block.item.text != heading + second:
+        if not introduces or _headings(block) != _headings(lead_in):
             return None
         text = f"{lead_in.item.text}\n{second}"
         source = lead_in.item.source
         return self._row(lead_in, text, source, (first, second)) if _fits(text) else None
+
+
+def _headings(row: Row) -> str:
+    return row.item.text.removesuffix(row.passages[0])
+
+
+def _is_parent(item: Row, after: Row) -> bool:
+    return len(_headings(after)) > len(_headings(item))
 
 
 def _fits(text: str) -> bool:
@@ -140,5 +156,10 @@ def _outline(
         elif text:
             yield offset + start, below, text
         if start not in indents:  # the parent's own lines, which say what its items are about
-            title = _ITEM.sub("", lines[0], count=1) if depth else lines[0]
-            below = [*trail, title.lstrip("# ")[:HEADING_CHARACTERS_MAX]]
+            below = [*trail, _title(lines[0])]
+
+
+def _title(text: str) -> str:
+    line = text.partition("\n")[0]
+    marker = _ITEM.match(line)
+    return line[marker.end() if marker else 0 :].lstrip("# ")[:HEADING_CHARACTERS_MAX]

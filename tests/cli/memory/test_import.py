@@ -60,12 +60,12 @@ def home(tmp_path: Path) -> Path:
 def test_a_repeated_import_adds_only_new_content(home: Path, tmp_path: Path) -> None:
     path = tmp_path / "notes.md"
     path.write_text(NOTES, encoding="utf-8")
-    assert asked(home, "import", str(path))["imported"] == 4
+    assert asked(home, "import", str(path))["imported"] == 3
     assert asked(home, "import", str(path))["imported"] == 0
     path.write_text(f"# New\n\nAn earlier line.\n\n{NOTES}", encoding="utf-8")
     again = asked(home, "import", str(path))
-    assert (again["imported"], again["known"]) == (1, 4)
-    assert len(asked(home, "log")["entries"]) == 5
+    assert (again["imported"], again["known"]) == (1, 3)
+    assert len(asked(home, "log")["entries"]) == 4
 
 
 def test_equivalent_destination_options_do_not_duplicate_an_import(
@@ -74,10 +74,10 @@ def test_equivalent_destination_options_do_not_duplicate_an_import(
     path = tmp_path / "notes.md"
     path.write_text(NOTES, encoding="utf-8")
     author = asked(home, "agent", "list")["agents"][0]["inception"]
-    assert asked(home, "import", str(path))["imported"] == 4
+    assert asked(home, "import", str(path))["imported"] == 3
     for words in (("-n", "home"), ("-a", "me"), ("-n", "home", "-a", author)):
         assert asked(home, "import", str(path), *words)["imported"] == 0
-    assert asked(home, "import", str(path), "-n", "commons")["imported"] == 4
+    assert asked(home, "import", str(path), "-n", "commons")["imported"] == 3
 
 
 def test_after_a_restore_an_import_brings_what_the_backup_lacks(home: Path, tmp_path: Path) -> None:
@@ -192,11 +192,11 @@ def test_all_invalid_files_are_reported_together(tmp_path: Path) -> None:
 def test_resuming_a_killed_import_creates_no_duplicates(home: Path, tmp_path: Path) -> None:
     path = tmp_path / "notes.md"
     path.write_text(NOTES, encoding="utf-8")
-    assert asked(home, "import", str(path))["imported"] == 4
+    assert asked(home, "import", str(path))["imported"] == 3
     history = home / "imports" / "history.log"
     history.write_text(history.read_text().partition('["ids"')[0])
     assert asked(home, "import", str(path))["imported"] == 0
-    assert len(asked(home, "log")["entries"]) == 4
+    assert len(asked(home, "log")["entries"]) == 3
 
 
 def test_memories_that_differ_in_a_tag_or_a_nul_alone_are_all_imported(

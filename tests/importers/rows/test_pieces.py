@@ -153,3 +153,21 @@ def test_each_of_many_edited_paragraphs_gets_a_version(space):
     space.load("a.txt", note(*(f"the client said {text}" for text in words)))
     report = space.load("a.txt", note(*(f"the customer said {text}" for text in words[::-1])))
     assert (report["updated"], report["removed"]) == (501, 0)
+
+
+def test_an_erased_parent_is_no_heading_of_its_items(space):
+    parent = "Ann Weller has had these faults since her accident"
+    space.client.forget([space.client.remember(parent, namespace=space.name)["id"]])
+    items = "\n".join(f"\t- Fault {at} has {'many ' * 20}causes" for at in range(30))
+    for _ in range(2):
+        assert space.load("a.md", note("# Plant", f"- {parent}\n{items}"))["forgotten"] == 1
+        assert len(space.texts()) == 30
+        assert not any("Weller" in text for text in space.texts())
+
+
+def test_an_edited_outline_is_split_and_a_forget_names_its_old_version(space):
+    with legacy_rules():
+        space.load("a.md", note(OUTLINE))
+    old = space.id(OUTLINE)
+    assert space.load("a.md", note(f"{OUTLINE}\n- More"))["removed"] == 1
+    assert old in str(space.client.forget([space.id(KEY)])["copies"])
