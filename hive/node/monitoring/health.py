@@ -126,6 +126,7 @@ def common_findings(node: Node, on_writes: Sequence[Finding]) -> list[Finding]:
         *key_backups.signing_findings(node),
         *policy_checks.findings(node),
         *policy_checks.held_findings(node),
+        *policy_checks.retirement_findings(node),
         *policy_checks.switch_findings(node),
         *clones.findings(node),
         *recovery.clock_findings(node),

@@ -168,6 +168,7 @@ class Code(Enum):
     REPLACED_STORES = Row("replaced_stores", DATA, step=13, is_scraped=False)
     REPLICATION_STALLED = Row("replication_stalled", SERVICE, step=0, alert="HiveStalled")
     RESTART_NEEDED = Row("restart_needed", DEGRADED, is_scraped=False)
+    RETIREMENT_DROPPED = Row("retirement_dropped", DATA, step=5)
     REVOCATIONS_UNCONFIRMED = Row("revocations_unconfirmed", DATA, step=8)
     RIGHTS_NOT_ISSUED = Row("rights_not_issued", DEGRADED, step=9)
     ROOT_ENDING = Row("root_ending", DEGRADED, step=6, alert="HiveCeremonyDue")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+from hive.memory.namespaces import prefixes_of
 from hive.node.facades.governance import SWITCH_HINT
 from hive.node.node import Node
 from hive.node.reporting.findings import Code, Finding
@@ -26,6 +27,28 @@ def held_findings(node: Node) -> list[Finding]:
             "--all.",
             detail=", ".join(f"{count} in {name}" for name, count in names.most_common(8)),
         )
+    ]
+
+
+def retirement_findings(node: Node) -> list[Finding]:
+    """A warning while this node has a tombstone for a retirement that the log no longer has.
+
+    The node does not repeat the retirement itself. That would destroy what the other nodes have
+    acknowledged there since the reset, which this node cannot see.
+    """
+    policies = node.access.policies
+    if policies.last_reset() is None:
+        return []
+    logged = {each.policy.namespace for each in policies.versions if each.policy.retired}
+    return [
+        Code.RETIREMENT_DROPPED.finding(
+            cause="A governance reset dropped the retirement of a namespace. This node refuses "
+            "it, but the nodes that had missed the retirement still store and serve it.",
+            remedy=f"Run `hive policy retire {prefix}` on an owner's node with the issuer key.",
+            detail=prefix,
+        )
+        for prefix in policies.retired
+        if logged.isdisjoint(prefixes_of(prefix))
     ]
 
 
