@@ -42,7 +42,7 @@ class Change:
     hidden: dict[str, Reason] = field(default_factory=dict)
     """The contents that stay out for the paragraph that they come from."""
     reread: set[str] = field(default_factory=set)
-    """The contents that the file has if it is read as before."""
+    """The contents that the file has in other pieces. A sync may end them without asking."""
     plan: RowPlan = field(default_factory=RowPlan)
     ended: list[Record] = field(default_factory=list)
     replaced: list[Record] = field(default_factory=list)

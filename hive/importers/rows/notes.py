@@ -147,7 +147,13 @@ class _Note:
             return is_out or (self._is_stored(row) and is_fixed(row))
 
         rows = self._pieces.rows(stays_apart=stays_apart, stays_whole=whole.__contains__)
+        self._note_regrouped([row for row, new in self._outlines.items() if new is row])
         self.change.take_pieces(rows)
+
+    def _note_regrouped(self, new_outlines: Sequence[Row]) -> None:
+        """A joined paragraph has not left its file. Nor has one dropped text for each outline."""
+        dropped = self.trial.plan.outdated[: len(new_outlines)]
+        self.change.reread |= self.change.contents.union(old.last.content for old in dropped)
 
     def _is_fixed(self, record: Record) -> bool:
         """Whether joining its paragraph with an edited one would lose something."""

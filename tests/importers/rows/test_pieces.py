@@ -169,5 +169,5 @@ def test_an_edited_outline_is_split_and_a_forget_names_its_old_version(space):
     with legacy_rules():
         space.load("a.md", note(OUTLINE))
     old = space.id(OUTLINE)
-    assert space.load("a.md", note(f"{OUTLINE}\n- More"))["removed"] == 1
+    assert space.load("a.md", note(f"{OUTLINE}\n- More"), "--sync")["removed"] == 1
     assert old in str(space.client.forget([space.id(KEY)])["copies"])
