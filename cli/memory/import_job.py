@@ -6,7 +6,7 @@ import os
 import re
 import shlex
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, fields
 from functools import cached_property
@@ -30,9 +30,12 @@ from ..common.session import Session
 
 if TYPE_CHECKING:
     from hive.client.client import Client
+    from hive.importers.destinations import Destinations
     from hive.importers.earlier import Marks
     from hive.importers.model import Document, Header, Reading, Report
+    from hive.importers.scope import Scope
     from hive.importers.writing import Importer
+    from hive.node.projects.checkouts import Checkouts
 
 SOURCE_LENGTH_MAX: Final = 200
 NAMED_COUNT_MAX: Final = 20
@@ -49,14 +52,24 @@ _OPTIONS: Final = (
         help="Continue the source of this name, whatever its file is called.  [default: the path]",
     ),
     click.option("--dry-run", is_flag=True, help="Show counts and examples, and write nothing."),
-    click.option("-y", "--yes", is_flag=True, help="Sync an empty source, or end most of one."),
+    click.option(
+        "-y",
+        "--yes",
+        is_flag=True,
+        help="Sync an empty source, end most of one, or end entries of a moved one.",
+    ),
     click.option("--again", is_flag=True, help="Also import entries that have erased text."),
     click.option(
         "--accept-new",
         is_flag=True,
         help="After a restore: import new entries that cannot be checked against all erasures.",
     ),
-    click.option("--gitignore", is_flag=True, help="Leave out the files that git ignores."),
+    click.option(
+        "--gitignore/--no-gitignore",
+        default=None,
+        help="Leave out all files that git ignores, or none.  "
+        "[default: those below the path, unless they were imported before]",
+    ),
     click.option(
         "--skip-invalid/--all-or-nothing",
         help="Leave out invalid rows, or write nothing if there is one.  [default: all-or-nothing]",
@@ -94,6 +107,16 @@ def shared_options(function: F) -> F:
     return function
 
 
+class Listing(NamedTuple):
+    """The results of `files_of`, and those of them that git ignores."""
+
+    files: list[Path]
+    others: list[Path]
+    ignored: set[Path]
+    git_error: ConfigError | None = None
+    """If it is set, any file may be ignored."""
+
+
 class Outcome(NamedTuple):
     report: Report
     importers: Mapping[str, Importer]
@@ -104,12 +127,19 @@ class Outcome(NamedTuple):
     """Set if the places begin with the name of a source, which stands for this file."""
     blocked: Refused | None = None
     """What a dry run has found that the import would fail with. Raise it after the report."""
+    namespaces: Sequence[str] = ()
+    """Those that have the import's files."""
+    names_namespaces: bool = False
+    """Whether the user cannot tell them from the command."""
 
     def emit(
         self, session: Session, data: Mapping[str, Any], what: str, rest: Mapping[str, int]
     ) -> None:
         """Prints, for example, "Imported 2 memories; 1 removed." Zeros in `rest` are left out."""
         others = ", ".join(f"{count:,} {label}" for label, count in rest.items() if count)
+        data = {**data, "namespaces": list(self.namespaces)}
+        if self.names_namespaces:
+            what += f" into {_listed(self.namespaces)}"
         summary = f"{what}; {others}." if others else f"{what}."
         text = f"Imported {summary}"
         if self.examples is not None:
@@ -149,7 +179,7 @@ class Job:
     dry_run: bool = False
     yes: bool = False
     url: str | None = None
-    gitignore: bool = False
+    gitignore: bool | None = None
     accept_new: bool = False
     skip_invalid: bool = False
     delimiter: str | None = None
@@ -160,6 +190,9 @@ class Job:
     places: Sequence[str] = ()
     """They limit `again` to the rows at these lines."""
     _excluded: Sequence[Path] = ()
+    """The ignored files that count as deleted."""
+    _unread: Sequence[Path] = ()
+    """The other ignored files that are left out."""
 
     def __post_init__(self) -> None:
         if self.places and not self.again:
@@ -229,36 +262,108 @@ class Job:
         """Whether a file that is unchanged since its last import has the same result."""
         return not (self.is_piped or self.again or self.sync or self.key or self.url)
 
-    def files(self) -> tuple[list[Path], list[Path]]:
-        """As `files_of`. It names the files that git ignores, and leaves them out on request."""
+    @cached_property
+    def listing(self) -> Listing:
         from hive.importers.files import files_of, raise_unreadable
         from hive.importers.ignored import ignored_files
 
         errors: list[OSError] = []
-        files, others = files_of(self.path, errors.append if self.gitignore else None)
+        files, others = files_of(self.path, errors.append)
         unreadable = [Path(error.filename) for error in errors]
-        is_folder = self.path.is_dir()
-        top = self.path if is_folder else self.path.parent
-        asks_git = is_folder or (self.gitignore and not self.is_piped)
-        try:
-            ignored = ignored_files(top, files + others, unreadable) if asks_git else []
-        except ConfigError as error:
-            if self.gitignore:
-                raise
-            self.session.say(str(error))
-            return files, others
+        listing = Listing(files, others, set())
+        if not self.is_piped and (self.gitignore or self._skips_ignored):
+            try:
+                ignored = ignored_files(
+                    self._folder, files + others, unreadable, only_below=not self.gitignore
+                )
+                listing.ignored.update(ignored)
+            except ConfigError as error:
+                listing = Listing(files, others, {*files, *others}, error)
         for failure, folder in zip(errors, unreadable, strict=True):
-            if folder not in ignored:
+            if folder not in listing.ignored:
                 raise_unreadable(failure)
-        unread = {file for file in others if file.suffix.lower() != ".graphml"}
-        if named := [file.relative_to(top) for file in ignored if file not in unread]:
-            start = "Left out" if self.gitignore else "Without `--gitignore`, this includes"
-            count = counted(len(named), "file")
-            self.session.say(f"{start} {count} that git ignores: {_by_folder(named)}")
-        if not self.gitignore:
+        return listing
+
+    @property
+    def _folder(self) -> Path:
+        return self.path if self.path.is_dir() else self.path.parent
+
+    @property
+    def _skips_ignored(self) -> bool:
+        return self.gitignore is not False and self.path.is_dir()
+
+    def files(self, destinations: Destinations | None) -> tuple[list[Path], list[Path]]:
+        """As `files_of`. It names the files that git ignores, and leaves them out."""
+        files, others, ignored, git_error = self.listing
+        readable = {*files, *(file for file in others if file.suffix.lower() == ".graphml")}
+        stored = {file for file in ignored if destinations and destinations.find(file)}
+        if git_error:
+            if self.gitignore or not stored >= readable:
+                raise git_error
+            self.session.say(str(git_error))
             return files, others
-        self._excluded = ignored
-        return sorted(set(files).difference(ignored)), sorted(set(others).difference(ignored))
+        kept = set()
+        if destinations and not self.gitignore:
+            kept = set(filter(destinations.follows_ignored, stored))
+        left_out = ignored - kept
+        self._excluded = list(left_out if self.gitignore else left_out & stored)
+        self._unread = list(left_out.difference(self._excluded))
+        self._say_ignored("Left out", left_out & readable, "`--no-gitignore` reads them")
+        self._say_ignored("The source has", kept, "`--gitignore --sync` ends their entries")
+        return sorted(set(files) - left_out), sorted(set(others) - left_out)
+
+    def _say_ignored(self, start: str, files: Collection[Path], remedy: str) -> None:
+        if names := _by_folder(sorted(file.relative_to(self._folder) for file in files)):
+            count = counted(len(files), "file")
+            self.session.say(f"{start} {count} that git ignores: {names}. {remedy}.")
+
+    def destinations(
+        self,
+        client: Client,
+        marks: Marks,
+        graphs: Sequence[Document] | None = None,
+        encoding: str | None = None,
+    ) -> Destinations:
+        """`graphs` is set if the import has only links."""
+        from hive.importers.destinations import Destinations
+        from hive.importers.patience import with_patience
+
+        files, others, ignored, git_error = self.listing
+        paths = [file for file in (*files, *others) if git_error or file not in ignored]
+        if graphs is None:
+            paths = sorted(set(paths).intersection(files))
+        return Destinations(
+            with_patience(client, self.session.say),
+            marks,
+            self._scope((), has_only_links=graphs is not None),
+            paths,
+            namespace=self.namespace,
+            agent=self.agent,
+            location_of=self.location_of if self.source else lambda file: "",
+            encoding=encoding,
+            graphs=graphs or (),
+        )
+
+    @cached_property
+    def _checkouts(self) -> Checkouts:
+        from hive.node.projects.checkouts import Checkouts
+
+        return Checkouts()
+
+    def _scope(self, present: Iterable[Path], *, has_only_links: bool) -> Scope:
+        from hive.importers.model import real_path, typed_path
+        from hive.importers.scope import Scope
+
+        return Scope(
+            self.location_of(self.path),
+            map(self.location_of, (*present, *self._unread)),
+            path=str(self.path.resolve()) if self.path.is_dir() else "",
+            excluded=[*map(real_path, self._excluded), *map(typed_path, self._excluded)],
+            has_only_links=has_only_links,
+            machine=f"{os.uname().nodename}:{self.session.home.resolve()}",
+            skips_ignored=self._skips_ignored,
+            checkouts=self._checkouts,
+        )
 
     def name_of(self, file: Path) -> str:
         """What sources call a file."""
@@ -294,17 +399,29 @@ class Job:
         self,
         client: Client,
         marks: Marks,
+        destinations: Destinations,
         documents: Sequence[Document],
-        present: Iterable[Path],
-        *,
-        has_only_links: bool = False,
+        present: Sequence[Path],
     ) -> Outcome:
         """`present` has all the source's files, also those that were not read."""
+        has_only_links = destinations.scope.has_only_links
         file_name = self.path.name if self.source and self.path.is_file() else ""
         if file_name and documents:
             self.places = [_renamed(place, file_name, documents[0].name) for place in self.places]
         _require_places(documents, self.places)
-        importers = self._plan(client, marks, documents, present, has_only_links)
+        scope = self._scope(present, has_only_links=has_only_links)
+        parts = self._by_namespace(client, destinations, documents, scope)
+        importers = self._plan(client, marks, destinations, parts, scope)
+        stored = filter(None, map(destinations.find, set(present) - {x.path for x in documents}))
+        namespaces = {destination.namespace for destination, _ in stored}
+        namespaces.update(importers[name].namespace for name, part in parts.items() if part)
+        outcome = Outcome(
+            _total(()),
+            importers,
+            file_name=file_name,
+            namespaces=sorted(namespaces or [destinations.default.namespace]),
+            names_namespaces=self._involves_projects(destinations, documents, present),
+        )
         is_missing = any(importer.ends_missing_source for importer in importers.values())
         if _MISSING_NAME.fullmatch(self.source or "") and not is_missing:
             raise ConfigError(
@@ -314,16 +431,16 @@ class Job:
         for importer in importers.values():
             for missing in importer.missing_sources:
                 missing["command"] = self._ending_command(missing, has_only_links)
-        doubts = [x.preview.doubt() for x in importers.values() if self.sync and not self.yes]
-        doubt = "; ".join(filter(None, doubts))
+        doubt = "" if self.yes else self._doubt(importers.values())
         self._review_unchecked(importers.values())
         if self.dry_run:
-            return _previewed(list(importers.values()), doubt)._replace(file_name=file_name)
+            return _previewed(outcome, doubt)
         if doubt and not self.session.can_ask:
             hint = "check it with `--dry-run`, and pass `--yes` if that is intended"
             raise StateError(f"{doubt}; nothing was changed", hint=hint)
         if doubt:
             self.session.confirm(plain(f"Warning: {doubt}. Continue?"))
+        destinations.note_projects(parts)
         reports = []
         with (
             bar("importing", sum(x.write_count for x in importers.values())) as advance,
@@ -335,7 +452,25 @@ class Job:
                 reports.append(importer.run(advance))
                 if self.may_skip_files and not self.keep_old:
                     importer.note_fingerprints()
-        return Outcome(_total(reports), importers, file_name=file_name)
+        return outcome._replace(report=_total(reports))
+
+    def _involves_projects(
+        self, destinations: Destinations, documents: Sequence[Document], present: Sequence[Path]
+    ) -> bool:
+        """Whether a file lies in a repository or is stored in a project, and none was named."""
+        if self.namespace or any(document.origins for document in documents):
+            return False
+        stored = filter(None, map(destinations.find, present))
+        is_in_project = any(at is not destinations.default for at, _ in stored)
+        return is_in_project or any(map(self._checkouts.repository_of, present))
+
+    def _doubt(self, importers: Iterable[Importer]) -> str:
+        from hive.importers.preview import Preview
+
+        previews = [importer.preview for importer in importers]
+        doubts = [preview.doubt_about_move() for preview in previews]
+        doubts += [Preview.doubt_about_sync(previews)] if self.sync else []
+        return "; ".join(filter(None, doubts))
 
     def _review_unchecked(self, importers: Iterable[Importer]) -> None:
         """Shows the entries that may have been erased, and asks. `--yes` does not answer that."""
@@ -370,42 +505,51 @@ class Job:
             words += [flag, value] if value else []
         return shlex.join(words)
 
-    def _plan(
+    def _by_namespace(
         self,
         client: Client,
-        marks: Marks,
+        destinations: Destinations,
         documents: Sequence[Document],
-        present: Iterable[Path],
-        has_only_links: bool,
-    ) -> dict[str, Importer]:
+        scope: Scope,
+    ) -> dict[str, list[Document]]:
         from hive.importers.digests import mark_of
-        from hive.importers.model import real_path, typed_path
         from hive.importers.origins import by_namespace
         from hive.importers.patience import with_patience
-        from hive.importers.scope import Scope
-        from hive.importers.writing import Importer
 
         for document in documents:
             if self.source:
                 document.named_location = self.location_of(document.path)
-            elif self.is_piped and has_only_links:  # each content is a source of its own
+            elif self.is_piped and scope.has_only_links:  # each content is a source of its own
                 document.path = Path("/dev/stdin", mark_of(document.links))
-        locations = map(self.location_of, present)
-        scope = Scope(
-            self.location_of(self.path),
-            locations,
-            path=str(self.path.resolve()) if self.path.is_dir() else "",
-            excluded=[*map(real_path, self._excluded), *map(typed_path, self._excluded)],
-            has_only_links=has_only_links,
-            machine=f"{os.uname().nodename}:{self.session.home.resolve()}",
-        )
-        caller = with_patience(client, self.session.say)
         if self.namespace:
-            parts = {self.namespace: list(documents)}
-        else:
-            parts = by_namespace(caller, documents, self.agent)
-            if any(document.origins for document in documents):
-                self.session.say(f"The export keeps its namespaces: {', '.join(parts)[:500]}")
+            return {self.namespace: list(documents)}
+        parts = destinations.route([x for x in documents if not x.origins], scope, self.key)
+        if exports := [document for document in documents if document.origins]:
+            exported = by_namespace(with_patience(client, self.session.say), exports, self.agent)
+            self.session.say(f"The export keeps its namespaces: {', '.join(exported)[:500]}")
+            for namespace, part in exported.items():
+                parts.setdefault(namespace, []).extend(part)
+        elif self.sync or not parts:  # a sync also reports the sources that are missing there
+            parts.setdefault(destinations.default.namespace, [])
+        return parts
+
+    def _plan(
+        self,
+        client: Client,
+        marks: Marks,
+        destinations: Destinations,
+        parts: Mapping[str, Sequence[Document]],
+        scope: Scope,
+    ) -> dict[str, Importer]:
+        from hive.importers.patience import with_patience
+        from hive.importers.writing import Importer
+
+        caller = with_patience(client, self.session.say)
+        moves = {name: destination.moves for name, destination in destinations.all.items()}
+        if count := sum(map(len, moves.values())):
+            self.session.say(f"This continues {counted(count, 'file')} of a folder that is gone.")
+        if self.namespace:  # it may be an alias
+            moves[self.namespace] = destinations.default.moves
         return {
             namespace: Importer(
                 caller,
@@ -418,7 +562,7 @@ class Job:
                 keep_old=self.keep_old,
                 sync=self.sync,
                 key=self.key,
-                scope=scope,
+                scope=scope.with_moves(moves.get(namespace, {})),
             )
             for namespace, part in parts.items()
         }
@@ -490,7 +634,8 @@ def _require_places(documents: Sequence[Document], places: Sequence[str]) -> Non
         )
 
 
-def _previewed(importers: Sequence[Importer], doubt: str) -> Outcome:
+def _previewed(outcome: Outcome, doubt: str) -> Outcome:
+    importers = outcome.importers.values()
     report = _total(importer.preview.counts() for importer in importers)
     examples: dict[str, list[str]] = {}
     blocked = None
@@ -506,7 +651,7 @@ def _previewed(importers: Sequence[Importer], doubt: str) -> Outcome:
         examples = importer.preview.examples() | examples
     if doubt:
         report.warnings.append(f"{doubt}; this needs a confirmation or `--yes`")
-    return Outcome(report, {}, examples, blocked=blocked)
+    return outcome._replace(report=report, importers={}, examples=examples, blocked=blocked)
 
 
 def _total(reports: Iterable[Report]) -> Report:

@@ -41,7 +41,8 @@ _SUFFIXES = (".csv", ".tsv", ".graphml", *_JSON)
     "-n",
     "--namespace",
     type=NAMESPACE,
-    help="The namespace to write to.  [default: the home's namespace]",
+    help="The namespace to write to.  [default: where the file was imported before, or "
+    "its repository's project, or the home's namespace]",
 )
 @acting_agent
 @shared_options
@@ -69,7 +70,7 @@ def import_(
     from hive.importers.links import FILE_BYTES_MAX, LinkFile
 
     job = Job(session, file, dry_run=dry_run, **flags)
-    present = sorted(path for paths in job.files() for path in paths)
+    present = sorted(path for paths in _files(job) for path in paths)
     readers = []
     documents = []
     for path in present:
@@ -107,6 +108,14 @@ def import_(
     )
 
 
+def _files(job: Job) -> tuple[list[Path], list[Path]]:
+    """The node is asked only about ignored files, because the writer of a pipe may need it."""
+    if not (job.listing.ignored and job.has_node):
+        return job.files(None)
+    with job.connected() as (client, marks):
+        return job.files(job.destinations(client, marks, graphs=()))
+
+
 def _say_findings(session: Session, reader: LinkFile) -> None:
     if ignored := sorted(reader.ignored_fields):
         session.say(f"Ignoring these fields: {', '.join(map(repr, ignored))}")
@@ -131,7 +140,8 @@ def _run(
     if job.dry_run and not (job.has_node or typed_flags("--namespace", "--agent", "--home")):
         return Outcome(Report(links=sum(len(document.links) for document in documents)), {}, {})
     with job.connected() as (client, marks):
-        outcome = job.run(client, marks, documents, present, has_only_links=readers is not None)
+        destinations = job.destinations(client, marks, None if readers is None else documents)
+        outcome = job.run(client, marks, destinations, documents, present)
         call = with_patience(client, job.session.say).call
         for importer in outcome.importers.values():
             for reader, document in zip(readers or (), documents, strict=False):

@@ -25,12 +25,15 @@ class _Tree(NamedTuple):
     options: tuple[str, ...] = ()
 
 
-def ignored_files(folder: Path, files: Sequence[Path], unreadable: Sequence[Path]) -> list[Path]:
+def ignored_files(
+    folder: Path, files: Sequence[Path], unreadable: Sequence[Path], *, only_below: bool = False
+) -> list[Path]:
     """Those of the files and `unreadable` folders that git ignores.
 
     Nested repositories count, and so does a `.gitignore` outside any repository. A link is ignored
-    if its target is, because git records only the target's path. Raises `ConfigError` if git
-    is needed and fails.
+    if its target is, because git records only the target's path. With `only_below`, a folder that
+    is itself ignored counts as outside its repository. Raises `ConfigError` if git is needed and
+    fails.
     """
     files = [*files, *unreadable]
     real = folder.resolve()
@@ -39,7 +42,7 @@ def ignored_files(folder: Path, files: Sequence[Path], unreadable: Sequence[Path
     parents = {path.parent for path in (*places.values(), *targets.values())}
     inner = {path for parent in parents for path in (parent, *parent.parents)}
     with ExitStack() as stack:
-        trees = _trees(real, sorted(inner), stack)
+        trees = _trees(real, sorted(inner), stack, only_below)
         ignored = {name for tree in trees for name in _listed(tree, real)}
         # git's list lacks what it cannot read, and what is outside the folder.
         unlisted = [path for path in targets.values() if not path.is_relative_to(real)]
@@ -62,9 +65,12 @@ def _composed(path: Path) -> str:
     return unicodedata.normalize("NFC", str(path))
 
 
-def _trees(folder: Path, inner: Iterable[Path], stack: ExitStack) -> list[_Tree]:
+def _trees(folder: Path, inner: Iterable[Path], stack: ExitStack, only_below: bool) -> list[_Tree]:
     """The work tree that has the folder, and then those of `inner` that are nested in it."""
     root = _root_of(folder)
+    if only_below and root and root != folder:
+        name = f"./{folder.relative_to(root)}"
+        root = root if _git(root, "check-ignore", "--quiet", name).returncode else None
     inner = [path for path in inner if path.is_relative_to(root or folder)]
     trees = [_Tree(root)] if root else []
     if not root and any(os.path.exists(path / ".gitignore") for path in inner):
@@ -124,5 +130,6 @@ def _git(folder: Path, *words: str, allowed: bytes = b"") -> subprocess.Complete
         reason = os.fsdecode(done.stderr).strip()
     raise ConfigError(
         f"git cannot list the ignored files of {folder}: {reason}",
-        hint="check that git is installed, and that `git status` works there",
+        hint="check that git is installed, and that `git status` works there; "
+        "or pass `--no-gitignore` to read all files",
     )

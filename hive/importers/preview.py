@@ -120,25 +120,42 @@ class Preview:
             return current_item(self._client, self._history.current_id(record.last.id)).source_name
         return ""
 
-    def doubt(self) -> str:
-        """Why a sync looks like an accident; empty if it does not."""
-        changes = self._changes.all
-        for change in changes:
+    def doubt_about_move(self) -> str:
+        """Why ending entries needs consent even without a sync; empty if it does not."""
+        moved = filter(self._changes.is_move_unconfirmed, self._changes.all)
+        if count := sum(len(change.ended) for change in moved):
+            return (
+                "this folder continues a missing one, which may only be unmounted, "
+                f"and {count:,} of its entries would end"
+            )
+        return ""
+
+    def _doubt_about_files(self) -> str:
+        for change in self._changes.all:
             file = change.document
             if change.ended and file.name and not (file.items or file.links):
                 return f"{file.path} is empty, so its {len(change.ended):,} entries would end"
             if file.last_row and self._is_cut_off(change, file.last_row):
                 return f"{file.path}:{file.last_row.line} ends in the middle of a row"
+        return ""
+
+    @staticmethod
+    def doubt_about_sync(previews: Sequence[Preview]) -> str:
+        """Why a sync into these namespaces looks like an accident; empty if it does not."""
+        if doubt := next(filter(None, (x._doubt_about_files() for x in previews)), ""):
+            return doubt
+        changes = [change for preview in previews for change in preview._changes.all]
+        texts = [change for preview in previews for change in preview._changes.texts]
         kept = sum(len(change.plan.known) + len(change.plan.updated) for change in changes)
         dropped = ((change, old.last) for change in changes for old in change.ended)
         ending = Counter(passage_of(x) for change, x in dropped if x.content not in change.reread)
-        added = (row for change in self._changes.texts for row, _ in change.plan.added if ending)
+        added = (row for change in texts for row, _ in change.plan.added if ending)
         moved = (ending & Counter(row_passage(row) for row in added if not row.key)).total()
         ended = ending.total() - moved
         kept += moved
         if ended > kept:
             return f"{ended:,} of the source's {ended + kept:,} entries would end"
-        if not any(document.items or document.links for document in self._documents):
+        if not any(document.items or document.links for x in previews for document in x._documents):
             return "the source is empty"
         return ""
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from copy import copy
+from pathlib import Path
 
 from hive.importers.hashed_paths import PathFinder
+from hive.node.projects.checkouts import Checkouts
 from hive.store.import_history import hash_path, named_location
 
 
@@ -24,6 +27,8 @@ class Scope:
         excluded: Iterable[str] = (),
         has_only_links: bool = False,
         machine: str = "",
+        skips_ignored: bool = False,
+        checkouts: Checkouts | None = None,
     ) -> None:
         self._root = hash_path(root)
         self._path = hash_path(path)
@@ -32,6 +37,27 @@ class Scope:
         self._finder = PathFinder()
         self.has_only_links = has_only_links
         self.machine = machine
+        self.skips_ignored = skips_ignored
+        self.checkouts = checkouts or Checkouts()
+        self.moves: Mapping[str, str] = {}
+        """The hashed path that each source of a missing folder now has, by its id."""
+
+    def with_moves(self, moves: Mapping[str, str]) -> Scope:
+        scope = copy(self)
+        scope.moves = moves
+        return scope
+
+    @property
+    def real_folder(self) -> str:
+        """Hashed. Empty if a file is imported alone."""
+        return self._path
+
+    def checkout_of(self, file: Path) -> str:
+        return hash_path(self.checkouts.path_in_origin(file))
+
+    def depth_of(self, hashed: str) -> int:
+        """1 for a file directly in the imported folder."""
+        return self.location_of(hashed).removeprefix(self._root).count("/")
 
     @property
     def hashed_root(self) -> str:

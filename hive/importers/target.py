@@ -34,6 +34,7 @@ class Target(NamedTuple):
     former_authors: list[str]
     """The authors whose re-issued memories count as this author's."""
     earlier: EarlierImports
+    is_in_project: bool = False
 
     def warnings(self) -> list[str]:
         """For an import that writes something."""

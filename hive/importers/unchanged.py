@@ -2,59 +2,45 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from hive.errors import ConfigError
-from hive.importers.earlier import Marks, target_of
+from hive.importers.destinations import Destinations
 from hive.importers.files import fingerprint_of, read_bytes
 from hive.importers.model import Report, real_path, typed_path
 from hive.importers.rows.change import Change
 from hive.importers.rows.history import Fingerprint, History
-from hive.importers.rows.sources import Sources
-from hive.importers.scope import Scope
 from hive.store.import_history import hash_path
-
-if TYPE_CHECKING:
-    from hive.client.client import Client
 
 
 def unchanged_files(
-    client: Client,
-    marks: Marks,
-    files: Mapping[Path, str],
-    encoding: str | None,
-    *,
-    namespace: str | None,
-    agent: str | None,
-    location_of: Callable[[Path], str] = typed_path,
+    destinations: Destinations, files: Mapping[Path, str], encoding: str | None
 ) -> dict[Path, Report]:
     """The files with the same fingerprint as at their last import, and all the same memories.
 
     Each has the report of its import. `files` has their names in sources.
-    `client` must be the operator's.
+    The caller must be the operator.
     """
-    if not files:
-        return {}
-    found = client.call("destination", namespace=namespace, agent=agent)
-    history = History(client, found)
-    sources = Sources(history, target_of(found, history, marks), Scope())
-    same = {
-        file: source.id
-        for file, name in files.items()
-        if (source := sources.at(hash_path(location_of(file)))).id in history.fingerprints
-        if source.id in history.checked
-        if history.fingerprints[source.id].file == _fingerprint(file, name, encoding)
-        if not source.author or source.path == hash_path(real_path(file))
-    }
-    states = history.state_digests(list(same.values()))
     reports = {}
-    for file, id in same.items():
-        last = history.fingerprints[id]
-        if last.records == states[id] and not history.unfinished(id):
-            changed = history.count_changed_in_hive(id)
-            reports[file] = Report(known=last.item_count - changed, changed_in_hive=changed)
+    for destination in destinations.all.values():
+        history = destination.history
+        same = {
+            file: source.id
+            for file, name in files.items()
+            if (found := destinations.find(file)) and found[0] is destination
+            if (source := found[1]).id in history.fingerprints
+            if source.id in history.checked and source.id not in destination.moves
+            if source.location == hash_path(destinations.location_of(file) or typed_path(file))
+            if history.fingerprints[source.id].file == _fingerprint(file, name, encoding)
+            if not source.author or source.path == hash_path(real_path(file))
+        }
+        states = history.state_digests(list(same.values()))
+        for file, id in same.items():
+            last = history.fingerprints[id]
+            if last.records == states[id] and not history.unfinished(id):
+                changed = history.count_changed_in_hive(id)
+                reports[file] = Report(known=last.item_count - changed, changed_in_hive=changed)
     return reports
 
 

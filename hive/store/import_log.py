@@ -48,6 +48,8 @@ HOME_AGENT: Final = "home"
 LINE_BREAK: Final = "line-break"
 MACHINE: Final = "machine"
 PATH: Final = "path"
+PLACEMENT: Final = "placement"
+PROJECT: Final = "project"
 READING: Final = "reading"
 KEEP_OLD: Final = "keep-old"
 

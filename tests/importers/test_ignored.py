@@ -1,4 +1,4 @@
-"""`--gitignore` leaves out what git ignores. These tests run the real git."""
+"""An import leaves out what git ignores. These tests run the real git."""
 
 import os
 import shutil
@@ -12,6 +12,7 @@ import pytest
 from cli.memory.import_job import Job
 from hive.errors import ConfigError
 from hive.importers.ignored import ignored_files
+from tests.support.importers.spaces import write
 
 
 @pytest.fixture(params=["repository", "plain folder"])
@@ -103,8 +104,74 @@ def test_an_import_needs_to_read_only_the_folders_that_are_not_ignored(notes, mo
 
     (notes / "other").mkdir()
     monkeypatch.setattr(os, "scandir", guarded)
-    job = Mock(path=notes, gitignore=True)
-    assert Job.files(job) == ([notes / "public.md"], [])
+    session = Mock(home=notes)
+    monkeypatch.setattr(Job, "__post_init__", lambda self: None)
+    assert Job(session, notes).files(None) == ([notes / "public.md"], [])
     closed.add("other")
     with pytest.raises(ConfigError, match="other cannot be read"):
-        Job.files(job)
+        Job(session, notes).files(None)
+
+
+@pytest.fixture
+def is_named():
+    return False
+
+
+@pytest.fixture
+def shop(space):
+    subprocess.check_call(["git", "init", "--quiet", "shop"])
+    write("shop/.gitignore", "*.local.*\nbuild/")
+    for name in ("a.md", "my.local.md", "build/b.md"):
+        write(f"shop/{name}", name)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("source", [(), ("--source", "shop")])
+def test_a_new_source_skips_ignored_files_and_names_them(space, shop, source):
+    said = space.said("import", "shop", *source)
+    assert "2 files that git ignores: build/b.md, my.local.md" in said
+    write("shop/b.md", "b.md")
+    space.load("shop", None, "--sync", *source)
+    assert space.texts() == ["a.md", "b.md"]
+    write("shop/.gitignore", "*.local.*\nbuild/\n/b.md")
+    space.load("shop", None, "--sync", *source)
+    assert space.texts() == ["a.md"]
+
+
+@pytest.mark.integration
+def test_the_named_path_is_read_and_a_sync_from_above_keeps_it(space, shop):
+    write("shop/build/.gitignore", "c.md")
+    write("shop/build/c.md", "Ignored below the named folder")
+    for path in ("shop/build", "shop/my.local.md", "shop"):
+        space.load(path, None, "--sync")
+    assert space.texts() == ["a.md", "build/b.md", "my.local.md"]
+
+
+@pytest.mark.integration
+def test_a_source_keeps_its_ignored_files_and_gets_no_others(space, shop):
+    space.load("shop", None, "--no-gitignore")
+    write("shop/my.local.md", "Edited")
+    write("shop/new.local.md", "New")
+    space.load("shop", None, "--sync")
+    assert space.texts() == ["Edited", "a.md", "build/b.md"]
+    space.load("shop", None, "--gitignore", "--sync", "--yes")
+    space.load("shop", None, "--sync")
+    assert space.texts() == ["a.md"]
+
+
+@pytest.mark.integration
+def test_an_ignored_file_of_links_is_skipped(space, shop):
+    write("shop/a.csv", "subject,relation,object\ns,r,public")
+    write("shop/a.local.csv", "subject,relation,object\ns,r,private")
+    space.load_links("shop")
+    assert space.objects() == ["public"]
+
+
+@pytest.mark.integration
+def test_without_git_only_stored_files_are_read(space, shop, tmp_path, monkeypatch):
+    space.load("shop", None, "--no-gitignore")
+    wrap_git(tmp_path, monkeypatch, "raise SystemExit('broken')")
+    assert space.load("shop", None, "--sync")["known"] == 3
+    write("shop/new.local.md", "New")
+    assert "--no-gitignore" in space.fail("import", "shop")
+    assert space.load("shop", None, "--no-gitignore")["imported"] == 1

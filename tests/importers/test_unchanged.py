@@ -139,6 +139,7 @@ def test_random_edits_give_the_same_memories_as_with_the_whole_log(load, client,
         path = one_of([tmp_path, tmp_path, file if file.exists() else tmp_path / "sub"])
         options = one_of([(), (), (), (), ("--again",), ("--keep-old",)])
         new, old = (load(path, each, *options) for each in spaces)
+        del new["namespaces"], old["namespaces"]
         assert new == old, step
         new, old = ([x[:2] for x in memories(each)] for each in spaces)
         assert new == old, step

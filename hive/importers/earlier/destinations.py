@@ -62,4 +62,5 @@ def target_of(found: Mapping[str, Any], history: History, marks: Marks) -> Targe
         paused=found.get("paused_namespaces", []),
         former_authors=earlier.former_authors,
         earlier=earlier,
+        is_in_project="present_namespace" in found,
     )

@@ -6,10 +6,11 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from hive.errors import ConfigError, NotFound
+from hive.errors import ConfigError, NotFound, NotPermitted
 from hive.graph.model import Fact
 from hive.importers.digests import link_mark
 from hive.importers.files import has_reading
@@ -231,7 +232,33 @@ class Changes:
 
     def _erasures(self, changes: Sequence[Change]) -> Erasures:
         read = self._current_items
-        return Erasures(self._history, self.sources, self.scope, changes, read, self.lookups)
+
+        def of_home() -> list[Erasures]:
+            if not self._home:
+                return []
+            history, sources, lookups = self._home
+            return [Erasures(history, sources, self.scope, changes, read, lookups)]
+
+        own = self._history, self.sources, self.scope
+        return Erasures(*own, changes, read, self.lookups, inherited=of_home)
+
+    @property
+    def restored_ms(self) -> int:
+        """When a restore last lost the digests of an erasure that applies here; 0 if none did."""
+        return max(self.lookups.restored_ms, self._home[2].restored_ms if self._home else 0)
+
+    @cached_property
+    def _home(self) -> tuple[History, Sources, ErasedLookups] | None:
+        """A project's hosts also read the home's namespace, so what was erased there stays out."""
+        if not self._target.is_in_project:
+            return None
+        try:
+            found = self._client.call("destination", agent=self._target.author)
+            history = History(self._client, found)
+        except (ConfigError, NotPermitted):  # a token for the project alone
+            return None
+        home = self._target._replace(namespace=found["namespace"])
+        return history, Sources(history, home, Scope()), ErasedLookups(self._client, home)
 
     def _plan_texts(self, shared: SharedRecords, *, may_update: bool) -> None:
         history = self._history
@@ -482,6 +509,21 @@ class Changes:
             else:
                 updated.append((row, record))
         plan.updated = updated
+
+    def is_move_unconfirmed(self, change: Change) -> bool:
+        """Whether its folder has moved, so that ending its entries needs the user's consent."""
+        id = change.source.id
+        return id in self.scope.moves or self._history.placement(id).is_move_unconfirmed
+
+    def note_placement(self, change: Change) -> None:
+        id = change.source.id
+        placement = self._history.placement(id)
+        if change.document.name and change.source.author:
+            placement = placement._replace(checkout=self.scope.checkout_of(change.document.path))
+        if id not in self.sources.own and self.scope.skips_ignored:
+            placement = placement._replace(ignore_depth=self.scope.depth_of(change.source.location))
+        is_unconfirmed = self.is_move_unconfirmed(change) and bool(change.plan.outdated)
+        self._history.note_placement(id, placement._replace(is_move_unconfirmed=is_unconfirmed))
 
     def note_unwritten(self, change: Change) -> None:
         """Records what needs no write: withheld rows, released ones, new ids and a new path."""

@@ -20,7 +20,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -75,6 +75,7 @@ class Erasures:
     """The erased and expired entries of a namespace.
 
     `changes` are all the texts of one import, or all its links. `items_of_records` reads memories.
+    `inherited` returns the erasures of other namespaces that apply here too.
     """
 
     def __init__(
@@ -85,7 +86,9 @@ class Erasures:
         changes: Sequence[Change],
         items_of_records: Callable[[Sequence[Record]], Mapping[Item, Record]],
         lookups: ErasedLookups,
+        inherited: Callable[[], Sequence[Erasures]] = tuple,
     ) -> None:
+        self._inherited = cache(inherited)
         self._history = history
         self._lookups = lookups
         self._sources = sources
@@ -137,14 +140,18 @@ class Erasures:
             reasons.setdefault(row.content, Reason.SAME_TEXT)
         for row, reason in self._by_matches(change, reasons):
             reasons.setdefault(row.content, reason)
+        for other in self._inherited():
+            reasons = other.withheld(change) | reasons
         return change.hidden | reasons
 
     def is_within(self, outline: Row, items: Sequence[Row]) -> bool:
         """Whether each erased text or term in an outline is also found in one of its items."""
-        whole, *parts = (
-            {match["digest"] for match in matches if self._counts(match)}
-            for matches in self._lookups.matches([entry_of(x.item) for x in (outline, *items)])
-        )
+        entries = [entry_of(row.item) for row in (outline, *items)]
+        found = [set[str]() for _ in entries]
+        for erasures in (self, *self._inherited()):
+            for digests, matches in zip(found, erasures._lookups.matches(entries), strict=True):
+                digests.update(match["digest"] for match in filter(erasures._counts, matches))
+        whole, *parts = found
         return bool(whole) and whole <= set().union(*parts)
 
     def _by_matches(self, change: Change, known: Container[str]) -> Iterator[tuple[Row, Reason]]:

@@ -18,6 +18,8 @@
     keep-old  whether a table without ids keeps the rows that have changed or vanished
     home     the default agent of this home or of a standby
     machine  a machine that has imported a source's path, and whether it synced it (`missing`)
+    placement  how a source's file relates to git and to a moved folder (`Placement`)
+    project  a project to which an import without a namespace has sent files (`destinations`)
     fingerprint  what lets the next import skip an unchanged file (`unchanged`)
 
 The events and ids of a source are fetched when they are first needed (`hive.store.import_index`).
@@ -45,6 +47,7 @@ from hive.importers.model import Caller, Reading, SharedLines
 from hive.importers.rows.authority import Authority
 from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Event, Loss, Record, State, join_records, records_of
+from hive.memory.namespaces import is_namespace
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
     COLUMNS,
@@ -61,6 +64,8 @@ from hive.store.import_log import (
     MACHINE,
     MARKS,
     PATH,
+    PLACEMENT,
+    PROJECT,
     READING,
     RECHECK,
     REVIEWED,
@@ -75,7 +80,7 @@ EARLIER_PAIR_COUNT_MAX: Final = 256
 """The node reads such an entry only if it is a single block."""
 REQUEST_COUNT_MAX: Final = 16
 """An import that has asked for rows so often is large, and fetches all that are left."""
-_OF_SOURCE: Final = (COLUMNS, FILE, FOLDER, KEEP_OLD, LINE_BREAK, MACHINE, PATH, READING)
+_OF_SOURCE: Final = (COLUMNS, FILE, FOLDER, KEEP_OLD, LINE_BREAK, MACHINE, PATH, PLACEMENT, READING)
 _MALFORMED: Final = (ValueError, TypeError, LookupError, RecursionError)
 """An agent can add any content."""
 
@@ -115,6 +120,15 @@ class Fingerprint(NamedTuple):
     item_count: int
     forgotten_count: int = 0
     """Always written as 0, because a file with withheld rows is always read again."""
+
+
+class Placement(NamedTuple):
+    checkout: str = ""
+    """The digest of the git origin, and the hashed path in that repository."""
+    ignore_depth: int = 0
+    """How far below the imported folder the file lay, if its first import skipped ignored files."""
+    is_move_unconfirmed: bool = False
+    """Whether it still has entries that only its missing folder had."""
 
 
 class Batch(NamedTuple):
@@ -160,6 +174,8 @@ class History:
         self.machines: dict[str, dict[str, bool]] = defaultdict(dict)
         """By source: whether each machine that has imported it has also synced it."""
         self.fingerprints: dict[str, Fingerprint] = {}
+        self._placements: dict[str, Placement] = {}
+        self.projects: list[str] = []
         self.home_agents: set[str] = set()
         self.is_home_agent = False
         self.has_other_writers = False
@@ -282,7 +298,7 @@ class History:
     ) -> None:
         self._has_agent_entries = True
         agent = entry.stamp.agent
-        if kind == MARKS and agent == self._place["agent"]:
+        if kind in (MARKS, PROJECT) and agent == self._place["agent"]:
             self._apply(entry, kind, values)
         elif kind == MARKS:  # it may be this agent's former identity
             self.shared_marks.append(SharedLines(entry.id, agent, str(values[0])))
@@ -342,6 +358,12 @@ class History:
             self.machines[source][machine] = self.machines[source].get(machine) or bool(is_synced)
         elif kind == FINGERPRINT:
             self.fingerprints[values[0]] = Fingerprint(*values[1:])
+        elif kind == PLACEMENT:
+            source, checkout, depth, is_unconfirmed = values
+            self._placements[source] = Placement(str(checkout), int(depth), bool(is_unconfirmed))
+        elif kind == PROJECT:
+            if is_namespace(values[0]):
+                self.projects.append(values[0])
         elif kind == HOME_AGENT:
             self.home_agents.add(values[0])
         elif kind == REVIEWED:
@@ -499,6 +521,17 @@ class History:
     def note_machine(self, source: str, machine: str, *, is_synced: bool) -> None:
         if self.machines[source].get(machine) not in (True, is_synced):
             self._add(MACHINE, source, machine, is_synced)
+
+    def placement(self, source: str) -> Placement:
+        return self._placements.get(source, Placement())
+
+    def note_placement(self, source: str, placement: Placement) -> None:
+        if self.placement(source) != placement:
+            self._add(PLACEMENT, source, *placement)
+
+    def note_project(self, name: str) -> None:
+        if name not in self.projects:
+            self._add(PROJECT, name)
 
     def note_earlier_rows(self, pairs: Sequence[tuple[str, str]]) -> None:
         for some in batched(pairs, EARLIER_PAIR_COUNT_MAX):

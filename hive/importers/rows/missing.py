@@ -25,6 +25,11 @@ _PIPES: Final = tuple(f"{hash_path(folder)}/" for folder in ("/dev/stdin", "/dev
 """A pipe's path ends with its command, so it is never missing."""
 
 
+def machine_of(scope: Scope, source: Source) -> str:
+    """It includes the path, because a standby can continue the source at another one."""
+    return digest_of(scope.machine, source.location)
+
+
 class MissingPath(NamedTuple):
     name: str
     folder: str
@@ -49,7 +54,7 @@ class MissingSources:
             if source.id in vanished or source.location.startswith(_PIPES):
                 continue
             machines = self._history.machines[source.id]  # empty if the history names none
-            was_synced = machines.get(self._machine_of(source))
+            was_synced = machines.get(machine_of(self._scope, source))
             is_elsewhere = machines and was_synced is None
             if not (is_elsewhere or finder.may_exist(source.location)):
                 folder, hashed = finder.split_missing(source.location)
@@ -62,11 +67,8 @@ class MissingSources:
     def note_import(self, source: Source, *, is_synced: bool) -> None:
         """Records that this machine has the source's path."""
         if source.author and self._scope.covers(source.location):
-            self._history.note_machine(source.id, self._machine_of(source), is_synced=is_synced)
-
-    def _machine_of(self, source: Source) -> str:
-        """It includes the path, because a standby can continue the source at another one."""
-        return digest_of(self._scope.machine, source.location)
+            machine = machine_of(self._scope, source)
+            self._history.note_machine(source.id, machine, is_synced=is_synced)
 
     def given_up(self) -> Iterator[Source]:
         """The sources that the user has named in order to end them."""

@@ -30,6 +30,8 @@ class Sources:
             for (id, author), source in history.declarations.items()
             if author in authors and id not in history.isolated
         }
+        for id, path in scope.moves.items():
+            self.own[id] = self.own[id]._replace(location=path, path=path)
         self._standbys = history.home_agents.difference(authors) if history.is_home_agent else set()
         self._by_location = {(x.kind, x.location): x for x in self.own.values()}
         self._behind_links = {

@@ -67,6 +67,7 @@ class RowWriter:
     def run(self) -> None:
         for change in self._changes.all:
             self._changes.note_unwritten(change)
+            self._changes.note_placement(change)
             self._changes.missing.note_import(change.source, is_synced=self._sync)
             has_line_break = change.document.ends_with_line_break
             self._history.note_line_break(change.source.id, is_present=has_line_break)
@@ -79,6 +80,7 @@ class RowWriter:
         self._end_texts(texts)
         for change in graphs:
             self._end_links(change)
+            self._note_file_id(change)
         for change in texts:
             self._end_conflicts(change)
             self._finish(change)
@@ -95,7 +97,11 @@ class RowWriter:
         if change.source.key:
             folder = self._changes.scope.folder_of(change.source.location)
             self._history.note_folder(change.source.id, folder)
-        is_changed = change.new_rows or change.ended or change.has_moved
+        self._note_file_id(change)
+
+    def _note_file_id(self, change: Change) -> None:
+        has_moved = change.has_moved or change.source.id in self._changes.scope.moves
+        is_changed = change.new_rows or change.ended or has_moved
         if change.rows and (is_changed or change.source.id not in self._history.file_ids):
             self._history.note_file_id(change.source.id, file_id(change.document.path))
 

@@ -9,9 +9,11 @@ from typing import Any
 import trio
 
 from hive.client.client import Client
+from hive.importers.destinations import Destinations
 from hive.importers.earlier import Marks, marks_file
 from hive.importers.files import read_all
 from hive.importers.rows.planning import Reason
+from hive.importers.scope import Scope
 from hive.importers.unchanged import unchanged_files
 from hive.importers.writing import Importer
 from hive.node import config
@@ -115,7 +117,8 @@ class Host:
 
         def run() -> bool:
             with Marks(marks_file(home)) as marks:
-                if unchanged_files(client, marks, names, None, **place):
+                destinations = Destinations(client, marks, Scope(), (), **place)
+                if unchanged_files(destinations, names, None):
                     return False
                 (document,), _ = read_all(names)
                 importer = Importer(client, marks, [document], **place)

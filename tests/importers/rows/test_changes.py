@@ -4,9 +4,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 
-from cli.main import main
 from hive.importers.earlier import marks_file
 from tests.support.importers.spaces import run, write
 
@@ -255,14 +253,14 @@ def test_where_finds_the_cells_of_a_table_without_text_and_totals_are_named(spac
 
 
 @pytest.mark.parametrize("is_repository", [True, False])
-def test_ignored_files_are_named_and_left_out_on_request(space, is_repository):
+def test_ignored_files_are_named_and_ended_on_request(space, is_repository):
     write("d/.gitignore", "node_modules/\n*.local.md")
     for name in ("a.md", "my.local.md", "node_modules/b.md"):
         write(f"d/{name}", name)
     if is_repository:
         subprocess.check_call(["git", "init", "--quiet"])
-    done = CliRunner().invoke(main, ["import", "d", "-n", space.name, "--home", str(space.home)])
-    assert "git ignores: my.local.md, node_modules/b.md" in done.stderr
+    assert "git ignores: my.local.md, node_modules/b.md" in space.said("import", "d")
+    space.load("d", None, "--no-gitignore")
     assert len(space.texts()) == 3
     space.load("d", None, "--gitignore", *SYNC)
     assert space.texts() == ["a.md"]

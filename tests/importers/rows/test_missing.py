@@ -18,12 +18,13 @@ def is_named():
     return False
 
 
-def test_a_moved_and_edited_folder_is_reported_with_a_command_that_ends_it(space):
+def test_a_folder_that_cannot_be_followed_is_reported_with_a_command_that_ends_it(space):
     write("old/office.md", "Dogs are welcome.")
     write("old/pay.md", "Pay day is the 25th.\n\nIn euros.\n\nBy transfer.")
     write("old/travel.md", "Fly business class.")
     space.load("old", None, *SYNC)
-    Path("old").rename("new")
+    shutil.copytree("old", "new")
+    shutil.rmtree("old")
     write("new/pay.md", "Pay day is the 28th.\n\nIn euros.\n\nBy transfer.")
     Path("new/travel.md").unlink()
     assert "If it was moved or deleted, end them with `hive import" in space.said(

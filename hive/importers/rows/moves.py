@@ -1,0 +1,146 @@
+"""Finds where the sources of a folder that is gone now are.
+
+Three things show that a new folder continues a missing one:
+
+    a clone     a file has the git origin and relative path that a file of a missing checkout had
+    a rename    a file is the same one on disk (`renames.file_id`)
+    a copy      the folder has the old one's name, and most of the old files with all their entries.
+                A clone may have any name, if the history has no origin for the old folder
+
+All the old folder's sources then move, including those whose file was edited or deleted.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
+from pathlib import Path
+
+from hive.importers.rows.history import History, Source
+from hive.importers.rows.missing import machine_of
+from hive.importers.rows.planning import State
+from hive.importers.rows.renames import file_id
+from hive.importers.rows.sources import Sources
+from hive.importers.scope import Scope
+
+
+class MoveFinder:
+    """All paths are hashed. `new` has the files without a source, and `taken` the others.
+
+    `contents_of` reads a file as a source was read.
+    """
+
+    def __init__(
+        self,
+        history: History,
+        sources: Sources,
+        scope: Scope,
+        new: Mapping[str, Path],
+        taken: Iterable[str],
+        contents_of: Callable[[Path, Source], Set[str]],
+    ) -> None:
+        self._history = history
+        self._scope = scope
+        self._new = new
+        self._contents_of = contents_of
+        self._may_exist = sources.finder.may_exist
+        own = list(sources.unreached())
+        self._gone = [source for source in reversed(own) if self._is_gone(source)]
+        """The latest first, because several missing checkouts can have one origin."""
+        self._taken = {*taken, *(source.path for source in own)} if self._gone else set()
+
+    def _is_gone(self, source: Source) -> bool:
+        if not source.author or any(map(self._scope.covers, (source.location, source.path))):
+            return False
+        machines = self._history.machines[source.id]
+        if machines and machine_of(self._scope, source) not in machines:
+            return False
+        return not (self._may_exist(_parent(source.path)) or self._may_exist(source.location))
+
+    def moves(self) -> dict[str, str]:
+        """The new path of each source that has moved, by its id."""
+        moves: dict[str, str] = {}
+        tried = set()
+        for find in (self._cloned_or_renamed, self._copied) if self._gone else ():
+            for old, new in find():
+                if (old, new) not in tried:
+                    tried.add((old, new))
+                    moves |= self._move(old, new)
+        return moves
+
+    def _move(self, old: str, new: str) -> dict[str, str]:
+        paths = {x.id: new + x.path.removeprefix(old) for x in self._gone_from(old)}
+        paths = {id: path for id, path in paths.items() if self._scope.covers(path)}
+        if not self._taken.isdisjoint(paths.values()):  # both folders were imported
+            return {}
+        present_count = sum(path in self._new for path in paths.values())
+        if 2 * present_count < len(paths) and any(x.startswith(f"{new}/") for x in self._taken):
+            return {}  # another source has only received some of its files
+        self._taken.update(paths.values())
+        self._gone = [source for source in self._gone if source.id not in paths]
+        return paths
+
+    def _gone_from(self, folder: str) -> list[Source]:
+        return [source for source in self._gone if source.path.startswith(f"{folder}/")]
+
+    def _cloned_or_renamed(self) -> Iterator[tuple[str, str]]:
+        by_id = {file_id(file): path for path, file in self._new.items()}
+        by_checkout = {self._scope.checkout_of(file): path for path, file in self._new.items()}
+        for source in self._gone:
+            id = self._history.file_ids.get(source.id)
+            if id and _name(by_id.get(id, "")) == _name(source.path):
+                yield self._folders(source.path, by_id[id])
+        for source in self._gone:
+            checkout = self._history.placement(source.id).checkout
+            if checkout and checkout in by_checkout:
+                root = source.path.removesuffix(f"/{checkout.partition('/')[2]}")
+                if root != source.path and not self._may_exist(root):
+                    yield self._folders(source.path, by_checkout[checkout])
+
+    def _folders(self, old: str, new: str) -> tuple[str, str]:
+        """The highest missing folder that a file's two paths show to have moved, and where to."""
+        old = _parent(old)
+        new = _parent(new)
+        while _name(old) == _name(new) and self._scope.covers(_parent(new)):
+            if self._may_exist(_parent(old)):
+                break
+            old = _parent(old)
+            new = _parent(new)
+        return old, new
+
+    def _copied(self) -> Iterator[tuple[str, str]]:
+        root = self._scope.real_folder
+        counts: Counter[str] = Counter()
+        namesakes: dict[str, list[tuple[Source, Path]]] = defaultdict(list)
+        for source in self._gone if root else ():
+            folder = source.path
+            while not self._may_exist(folder := _parent(folder)):
+                counts[folder] += 1
+                if file := self._new.get(root + source.path.removeprefix(folder)):
+                    namesakes[folder].append((source, file))
+        for folder, pairs in namesakes.items():
+            if 2 * len(pairs) <= counts[folder]:
+                continue
+            source, file = pairs[0]
+            old_origin = self._history.placement(source.id).checkout.partition("/")[0]
+            new_origin = self._scope.checkout_of(file).partition("/")[0]
+            is_named_alike = _name(folder) == _name(root)
+            may_be_clone = new_origin and len(pairs) > 1
+            if (old_origin and new_origin) or not (is_named_alike or may_be_clone):
+                continue
+            self._history.records(*(source.id for source, _ in pairs))  # one request for all
+            if 2 * sum(self._has_all(file, source) for source, file in pairs) > counts[folder]:
+                yield folder, root
+
+    def _has_all(self, file: Path, source: Source) -> bool:
+        records = self._history.records(source.id)
+        had = {record.last.content for record in records if record.state is State.CURRENT}
+        return bool(had) and had <= self._contents_of(file, source)
+
+
+def _parent(path: str) -> str:
+    return path.rpartition("/")[0]
+
+
+def _name(path: str) -> str:
+    return path.rpartition("/")[2]
