@@ -10,6 +10,7 @@ from typing import Final
 
 from hive.errors import ConfigError, NotPermitted
 from hive.lazy_dataclass import dataclass
+from hive.node.presentation.labels import full_label
 from hive.trust.links import org_of
 from hive.trust.records import DAY_MS, AgentRecord, NodeRecord
 from hive.trust.verification.checks import begins_ms
@@ -61,9 +62,10 @@ class IssuanceLimit:
             return
         count = sum(record.inception == old.inception for record in recent)
         if count >= self._config.identity_count_max:
+            label = full_label(old.name, old.inception)
             raise NotPermitted(
                 f"{old.name} was renewed {count} times within a day",
-                hint=f"try again later; if its key was stolen, run `hive revoke {old.name}`",
+                hint=f"try again later; if its key was stolen, run `hive revoke {label}`",
             )
 
     def _require_few_clones(

@@ -99,7 +99,8 @@ def test_peers_get_new_writes_now_and_future_ones_at_their_date(laptop: Laptop, 
             await trio.to_thread.run_sync(lambda: join(homes[1].path, invite, listen=address()))
             async with living(homes[1]) as two:
                 await until(lambda: two.holds(secret), "replication")
-                own = await one.call("revoke", name="me", dry_run=True, wait_s=60)
+                me = one.node.agents.find("me").hex()
+                own = await one.call("revoke", name=me, dry_run=True, wait_s=60)
                 assert not own["warnings"]
             plan = await one.call("revoke", name="second", dry_run=True, wait_s=1)
             (about_writes,) = plan["warnings"]

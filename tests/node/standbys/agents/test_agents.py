@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 
 from hive.client.signing.key_file import AgentKey
+from hive.errors import StateError
 from hive.node.node import running
 from hive.node.standbys import replica
 from simulations.benchmarks.fixtures.softhsm import temporary_token
@@ -293,7 +294,9 @@ def test_an_issuer_lists_and_revokes_another_nodes_reader(is_standby_off):
         for key in ("agents", "other_agents"):
             assert [agent for page in pages for agent in page[key]] == whole[key]
         own = (await agents(world, FIRST))["me"]["inception"]
-        assert (await world.call(FIRST, "revoke", name="me", dry_run=True))["subject"] == own
+        with pytest.raises(StateError) as caught:
+            await world.call(FIRST, "revoke", name="me", dry_run=True)
+        assert f"me#{own[:8]} (this node's agent me)" in caught.value.hint
 
 
 @pytest.mark.slow
