@@ -16,6 +16,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 _EXPLANATIONS: Final = {
     "ok": "answered",
+    "outdated": "answered, but that node may lack recent writes and forgets",
     "partly_withheld": "partly withheld by policy",
     "policy": "refused by policy",
     "residency": "refused: it may not be read from this region",

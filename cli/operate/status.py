@@ -171,7 +171,8 @@ def _work(found: _Report) -> _Rows:
     for each in found["policy"]["handover"]:
         share = f"{each['deltas_confirmed']:,} of {each['deltas_here']:,} entries confirmed"
         by = f" by {each['to']}" if each["to"] else ""
-        yield "Handover", f"{each['namespace']}: {each['state']}; {share}{by}"
+        progress = f"; {share}{by}" if each["deltas_here"] else ""
+        yield "Handover", f"{each['namespace']}: {each['state']}{progress}"
     if "embedder" in recall:
         share = f"{recall['embedded_percent']}% of the memories embedded"
         yield "Model", f"{recall['embedder']}: {share}, {recall['withheld_count']:,} withheld"

@@ -100,6 +100,7 @@ class Api:
         if not isinstance(node.api_state, SharedState):
             node.api_state = SharedState(node)
             node.storage.is_current = partial(currency.is_ready_for_reads, node)
+            node.storage.is_outdated = partial(currency.is_outdated, node)
             if node.address:
                 from hive.api.erasure.late_edits import LateEdits
                 from hive.api.late_writes import LateWrites

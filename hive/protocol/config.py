@@ -90,6 +90,8 @@ class PeerPorts:
     """The same for the drafts of a pending write, by the id of its action."""
     handover_progress: Callable[[str], Progress]
     """The same for a whole namespace that the node may no longer hold."""
+    erase_handed_over: Callable[[], None]
+    """Called when a handover has removed entries from the store, to start an erasure pass."""
     has_remnants: Callable[[], bool]
     """Whether the node's files may have content that is in none of its logs."""
     check_edits: Callable[[Token, Held], None] | None

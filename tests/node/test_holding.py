@@ -3,10 +3,11 @@
 from contextlib import suppress
 from dataclasses import dataclass
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
-from hive.errors import HiveError
+from hive.errors import HiveError, StoreError
 from hive.node import config
 from hive.protocol.policy.handover import Handover
 from simulations.nodes import operators
@@ -283,3 +284,30 @@ def test_a_recall_brings_the_read_log_back_to_a_node_with_a_narrow_interest(in_w
         assert not world.node(HOLDER).store.forks()
 
     in_world(scenario, names=NAMES, setup=share_and_audit)
+
+
+@pytest.mark.parametrize("is_disk_full", [False, True])
+def test_a_handover_is_listed_until_its_text_is_off_the_disk(in_world, is_disk_full):
+    async def handovers(world):
+        return (await world.call("acme-2", "status"))["policy"]["handover"]
+
+    async def scenario(world):
+        await write(world, HOLDER, KEPT)
+        assert world.files_containing("acme-2", KEPT)
+        if is_disk_full:
+            with patch("hive.node.erasure.eraser.rewrite", side_effect=StoreError("disk full")):
+                await set_policy(world, 'regions = ["local"]')
+                await world.crash("acme-2")
+                await world.restart("acme-2")
+                assert not world.node("acme-2").store.heads(SPACE)
+                assert [each["state"] for each in await handovers(world)] == ["erasing"]
+            await world.advance(70)
+        else:
+            await set_policy(world, 'regions = ["local"]')
+        assert not world.files_containing("acme-2", KEPT)
+        await world.call("acme-2", "forget", ids=[await write(world, "acme-2", "x", "acme")])
+        await world.advance(70)
+        assert not await handovers(world)
+        assert world.node("acme-2").storage.eraser.pending_count  # no further pass has run
+
+    in_world(scenario, names=(HOLDER,), setup=add_far_node)

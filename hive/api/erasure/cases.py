@@ -34,7 +34,7 @@ from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId, digest
 
-_TAG_BYTES: Final = 8
+TAG_BYTES: Final = 8
 _UNSEARCHED_TAG_BYTES: Final = 3
 
 
@@ -45,6 +45,7 @@ class Case:
     opened_at_ms: int
     ids: list[str] = field(default_factory=list)
     tags: list[str] = field(default_factory=list)
+    """The hashes of the matching bodies, and one for each outbox without a match (`outboxes`)."""
     pending: dict[str, str] = field(default_factory=dict)
     """By action id: the proposal of a selected pending write, with only its matching drafts.
 
@@ -67,6 +68,11 @@ class Case:
             bytes.fromhex(id): Proposal.from_body_untrusted(bytes.fromhex(body))
             for id, body in self.pending.items()
         }
+
+    def to_write(self) -> PutMeta:
+        """The stored format leaves out empty maps."""
+        fields = {name: value for name, value in asdict(self).items() if value != {}}
+        return PutMeta(case_key(self.number), json.dumps(fields).encode())
 
 
 def stored_cases(store: StoreReader) -> list[Case]:
@@ -97,7 +103,7 @@ async def record_case(
     store, suffix = call.node.store, selection.term.folded.encode()
     new_id, now_ms = clocks.entropy(DIGEST_BYTES).hex(), call.now_ms
 
-    def tag(secret: bytes, size: int = _TAG_BYTES) -> str:
+    def tag(secret: bytes, size: int = TAG_BYTES) -> str:
         return digest("hive/subject-case", secret + suffix)[:size].hex()
 
     def unsearched_tag(action: str) -> str:
@@ -137,12 +143,10 @@ async def record_case(
         for gap in (gap.without(selection.term) for gap in selection.gaps):
             kept_tag = unsearched_tag(gap.id) if gap.is_temporary else ""
             case.unsearched[gap.id] = [gap.prefix, kept_tag]
-        # The stored format leaves out empty maps.
-        fields = {name: value for name, value in asdict(case).items() if value != {}}
         notes = CaseNotes.load(store, case.number)
         notes.note_changes(GAP, earlier_gaps, case.unsearched, now_ms)
         marks = _mark_writes(call, case, notes, selection, prefix, unsearched_tag(case.id))
-        store.apply([PutMeta(case_key(case.number), json.dumps(fields).encode()), *marks])
+        store.apply([case.to_write(), *marks])
         return case
 
     recorded = await trio.to_thread.run_sync(record)
@@ -151,6 +155,18 @@ async def record_case(
     if recorded and call.node.network.connected_count:
         call.node.nursery.start_soon(unstore_marks, call, recorded.number)
     return recorded
+
+
+async def add_tags(call: Call, case: Case, tags: Sequence[str]) -> None:
+    """Adds tags to the stored case, which may have changed since `case` was read."""
+    if set(tags).issubset(case.tags):
+        return
+    store = call.node.store
+    async with call.shared.editing:
+        stored = Case(**noted(store, case_key(case.number), json.loads) or asdict(case))
+        stored.tags = sorted({*stored.tags, *tags})
+        await trio.to_thread.run_sync(store.apply, [stored.to_write()])
+    call.node.kinds.cases.publish(case.number)
 
 
 def _mark_writes(

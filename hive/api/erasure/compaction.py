@@ -49,15 +49,25 @@ async def compact(call: Call) -> View:
     if sweep.cancelled_caught:
         call.warnings.append("expired text may remain: the sweep continues; repeat this later")
     elif eraser.may_keep_expired():
-        call.warnings.append(
-            "expired text may remain, because this node's clock is not confirmed; repeat this "
-            "while it runs and reaches its peers, or after `hive confirm-clock`"
-        )
+        call.warnings.append(f"expired text may remain, because {_why_sweep_waits(call)}")
     collected = await eraser.collect()
     if collected.obstacle:
         call.warnings.append(f"not all unused trust records were deleted: {collected.obstacle}")
     before, after = await eraser.erase(packs_all=True)
     return {"bytes_before": before, "bytes": after}
+
+
+def _why_sweep_waits(call: Call) -> str:
+    """The cause and its remedy. `hive confirm-clock` helps only after a jump of the clock."""
+    jump_ms, _ = call.node.retention.clock_jump()
+    if jump_ms:
+        return "this node's clock has jumped; if it is right, run `hive confirm-clock` first"
+    if call.node.network.is_clock_ahead():
+        return "this node's clock is ahead of its peers'; correct it, and repeat this"
+    return (
+        "this node has no recent freshness statements, and may have missed a change of retention; "
+        "repeat this while it runs and reaches its peers"
+    )
 
 
 def _stores_hidden_text(call: Call) -> bool:

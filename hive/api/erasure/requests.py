@@ -25,7 +25,6 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import memory_draft
-from hive.api.erasure.matching import Matcher
 from hive.api.erasure.receipts import is_erased, org_names
 from hive.batches import batched
 from hive.errors import ConfigError, MalformedFrame, NotPermitted
@@ -50,6 +49,7 @@ from hive.memory.namespaces import COMMONS, is_namespace
 from hive.memory.stored_text import TextSource, stored
 from hive.node import clocks
 from hive.node.concurrency.pacing import paced_map
+from hive.node.erasure.matching import Matcher
 from hive.node.presentation import views
 from hive.policy.decisions import ALLOW
 from hive.protocol.erasure.receipts import erasable

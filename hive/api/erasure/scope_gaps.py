@@ -28,6 +28,8 @@ class Cause(StrEnum):
     HOLDER_ABSENT = "holder_absent"
     ARRIVED_LATER = "arrived_later"
     CUT_OFF_ELSEWHERE = "cut_off_elsewhere"
+    QUEUED_ELSEWHERE = "queued_elsewhere"
+    OUTBOX_UNANSWERED = "outbox_unanswered"
 
 
 _EXPLANATIONS: Final = {
@@ -46,6 +48,10 @@ _EXPLANATIONS: Final = {
     "`hive subject erase` for all of it, which continues the case",
     Cause.CUT_OFF_ELSEWHERE: "a governance reset cut off entries whose text only other nodes "
     "have; repeat the request after their organisation's `hive cut-off restore` or `drop`",
+    Cause.QUEUED_ELSEWHERE: "another node's outbox has writes that match, or that the request did "
+    "not search; repeat `hive subject erase` here, and on each node that it then names",
+    Cause.OUTBOX_UNANSWERED: "a node of this organisation did not report on its outbox; start, "
+    "upgrade or retire it",
 }
 
 

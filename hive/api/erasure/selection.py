@@ -21,7 +21,6 @@ from hive.api.calls.call import Call
 from hive.api.calls.results import SubjectEntry
 from hive.api.cut_off.lookup import relatives_of
 from hive.api.erasure.late_entries import SearchMark, mark_search
-from hive.api.erasure.matching import Matcher
 from hive.api.erasure.pending import as_target, open_writes, with_drafts
 from hive.api.erasure.requests import is_message
 from hive.api.erasure.reset_gaps import reset_gaps
@@ -41,6 +40,7 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.erasure.terms import Term, text_in
 from hive.node.approvals.pending_writes import written_by
 from hive.node.concurrency.pacing import paced_map
+from hive.node.erasure.matching import Matcher
 from hive.node.erasure.split_items import is_part, item_of
 from hive.node.presentation import views
 from hive.node.presentation.erased_scopes import shown_name

@@ -20,6 +20,7 @@ from hive.api.erasure.certificates import Certificate, CertifiedRequest, outstan
 from hive.api.erasure.erasing import Erasure, sent_requests
 from hive.api.erasure.late_entries import SearchMark, late_gaps, marks_of, update_marks
 from hive.api.erasure.names import erase_names
+from hive.api.erasure.outboxes import outbox_gaps, search_outboxes
 from hive.api.erasure.passages import record_term
 from hive.api.erasure.pending import as_target
 from hive.api.erasure.projects import project_warnings
@@ -213,7 +214,7 @@ async def subject_erase(
                 hint="run the command again, and review them",
             )
         _require_narrow(about, allow_broad or dry_run)
-        erasure, case = Erasure(call, selection, answering), None
+        erasure, case, recorded = Erasure(call, selection, answering), None, None
         await erasure.plan()
         due = erasure.having("forgotten", "requested", "permanent", "failed")
         if not dry_run:
@@ -227,6 +228,11 @@ async def subject_erase(
                 await _accept(call, answering, reason)
         elif not dry_run:  # a scope that is empty already still has its name
             await erasure.forget(reason or "subject request")
+    if await search_outboxes(call, wanted, prefix, recorded) and recorded:
+        # If such a write is sent instead of erased, the marks show that it has arrived late.
+        await update_marks(
+            call, recorded.number, marks_of(call, recorded.number), is_complete=False
+        )
     names = await erase_names(call.node, wanted, prefix, dry_run=dry_run)
     call.warnings += names.warnings
     if dry_run:
@@ -349,7 +355,11 @@ async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certifi
     sent = [await request_view(call, x) for x in await sent_requests(call, bytes.fromhex(found.id))]
     requests = [CertifiedRequest(id=x["id"], to_org=x["to_org"], state=x["state"]) for x in sent]
     listed = {holder for rows in receipts.values() for holder in rows}
-    late = await late_gaps(call, found.number, marks, listed, wait_s)
+    awaited = {id for rows in receipts.values() for id, row in rows.items() if "receipt" not in row}
+    late = await outbox_gaps(call, found, awaited, wait_s)  # first, because writes leave an outbox
+    late += await late_gaps(call, found.number, marks, listed, wait_s)
+    if any(gap.cause is Cause.HOLDER_ABSENT for gap in late):  # it has the same remedy
+        late = [gap for gap in late if gap.cause is not Cause.OUTBOX_UNANSWERED]
     late += [Gap("", Cause.CATCHING_UP)] if is_partial else []
     gaps = found.gaps | {gap.id: gap for gap in late}
     call.warnings += [gap.warning for gap in gaps.values()]

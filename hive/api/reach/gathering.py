@@ -94,6 +94,9 @@ class Gathering:
             is_answered = STATUS_OF.get(branch.reason) == ANSWERED
             self._selection[prefix] = is_answered or branch.reason == "confidential"
             earlier = before.get(enclosing(before, prefix))
+            is_local = branch.node == own.peer
+            if is_local and branch.reason == "ok" and self._call.node.storage.is_outdated([prefix]):
+                branch = replace(branch, reason="outdated")
             if branch.reason == "ok" and earlier and earlier["reason"] != "ok":
                 self._prefixes[prefix] = {**earlier, "prefix": prefix}
             elif branch.reason:
@@ -102,7 +105,7 @@ class Gathering:
                     "status": STATUS_OF[branch.reason],
                     "reason": branch.reason,
                     "node": names[branch.node] if branch.node else None,
-                    "local": branch.node == own.peer,
+                    "local": is_local,
                 }
         for each in gathered.outcomes:
             holder: HolderReport = {

@@ -100,6 +100,7 @@ def _make_peer(node: NodeParts, own: OwnNode) -> Peer:
             erasure_progress=lambda held: node.storage.eraser.progress(held),
             draft_progress=lambda action: node.storage.eraser.draft_progress(action),
             handover_progress=lambda name: node.storage.eraser.handover_progress(name),
+            erase_handed_over=lambda: node.storage.handovers.wake(),
             has_remnants=lambda: node.places.has_remnants(),
             check_edits=lambda *ask: node.nursery.start_soon(node.storage.eraser.check_edits, *ask),
             wake_reviewer=lambda: node.held_review.wake(),

@@ -7,6 +7,7 @@ from functools import partial
 
 from hive.node import clocks
 from hive.node.assembly.parts import NodeParts
+from hive.node.erasure.outbox_search import OutboxSearch
 from hive.node.identity.records import REVOCATIONS_KEPT
 from hive.node.standbys.agents.identities import SharedAgents, SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds
@@ -98,4 +99,7 @@ def build_kinds(node: NodeParts) -> None:
         node.identity.issuer_service.invites,
         node.identity.org_requests.ledger,
         node.workloads.rules,
+    )
+    node.storage.outbox_search = OutboxSearch(
+        node.facades, node.outbox, node.storage.eraser, node.standbys.channel
     )

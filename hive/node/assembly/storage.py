@@ -13,6 +13,7 @@ from hive.node.coordination.claim_names import ClaimNames
 from hive.node.coordination.key_order import KeyOrder
 from hive.node.coordination.outcomes import Outcomes
 from hive.node.erasure.eraser import Eraser
+from hive.node.erasure.handovers import HandoverErasure
 from hive.node.index_files import remove_index
 from hive.node.inventory.text_places import places_of
 from hive.node.memories.lives import Lives
@@ -112,6 +113,9 @@ def build_maintenance(node: NodeParts) -> None:
         node.graph,
         node.places,
     )
+    node.storage.handovers = HandoverErasure(
+        node.store, node.driver, node.storage.eraser, node.places
+    )
     node.graph.erase_bodies = node.storage.eraser.drop_bodies
 
 
@@ -127,6 +131,7 @@ def build_followers(node: NodeParts) -> None:
         node.storage.vectoriser,
         aggregator,
         lambda: node.storage.is_current(),
+        lambda prefixes: node.storage.is_outdated(prefixes),
     )
     for follower in filter(None, (node.graph, node.key_order, aggregator, node.storage.postgres)):
         node.driver.followers.add(follower)

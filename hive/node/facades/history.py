@@ -57,6 +57,10 @@ class History:
         """How much of its own log this node erased when it lost the namespace."""
         return self._core.holding.erased_length(chain)
 
+    def is_lost(self, namespace: str) -> bool:
+        """Whether this node must hand a namespace over and erase it."""
+        return self._core.holding.is_lost(namespace)
+
     def reload_restore_marks(self) -> None:
         """Makes the peer doubt its revocations, after the marks of a revert are stored."""
         self._core.access.confirmation.load(self._core.reader)

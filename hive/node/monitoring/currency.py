@@ -28,6 +28,7 @@ from hive.node.node import Node
 from hive.node.reporting.findings import READS, WRITES, Calls, Code, Finding, stopping
 from hive.node.retirement import gate
 from hive.protocol import refusals
+from hive.trust.capability import covers_namespace
 
 _AFTER_FAILED_RENEWAL: Final = (
     refusals.LEAF_NOT_VALID.code,
@@ -68,6 +69,17 @@ def obstacles(
 
 def is_ready_for_reads(node: Node) -> bool:
     return not any("stops" in finding for finding in _node_findings(node))
+
+
+def is_outdated(node: Node, prefixes: Sequence[str]) -> bool:
+    """Whether a read of these prefixes would warn. With none, whether any read would."""
+
+    def is_read(name: str) -> bool:
+        return not prefixes or any(
+            covers_namespace(name, prefix) or covers_namespace(prefix, name) for prefix in prefixes
+        )
+
+    return bool(obstacles(node, READS, "", is_read))
 
 
 def write_obstacles(node: Node, refused: Sequence[Finding], known: list[Finding]) -> list[Finding]:

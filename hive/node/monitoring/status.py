@@ -15,6 +15,7 @@ from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
+from hive.protocol.erasure.receipts import Progress
 from hive.trust.records import (
     NodeRecord,
 )
@@ -96,7 +97,7 @@ def status(node: Node, held: Digest) -> View:
         **({"custody": devices} if (devices := custody.status(node)) else {}),
         "erasure": erasure.status(node),
         **({"postgres": postgres.status(node)} if node.storage.postgres else {}),
-        "policy": node.facades.diagnostics.policy_status(),
+        "policy": _policy_status(node),
         "recall": {"row": node.indexer.followed_row, **embedder_status(node)},
         "peers": {"connected": node.network.connected_count, "known": len(node.network.contacts())},
         "connections": connections.status(node),
@@ -160,4 +161,24 @@ def metrics(node: Node) -> View:
     found["stream_ends"] = {
         end.value: count for end, count in node.networking.listener.streams.ends.items()
     }
+    return found
+
+
+def _policy_status(node: Node) -> View:
+    """A handover is listed until its text has left the node's files."""
+    found = node.facades.diagnostics.policy_status()
+    transferring = {handover["namespace"] for handover in found["handover"]}
+    found["handover"] += [
+        {
+            "namespace": namespace,
+            "state": "kept in a previous store; see `hive doctor`"
+            if progress is Progress.OLD_STORE
+            else "erasing",
+            "to": None,
+            "deltas_here": 0,
+            "deltas_confirmed": 0,
+        }
+        for namespace, progress in node.storage.handovers.unfinished().items()
+        if namespace not in transferring
+    ]
     return found

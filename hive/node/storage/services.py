@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from hive.node.erasure.eraser import Eraser
+from hive.node.erasure.handovers import HandoverErasure
+from hive.node.erasure.outbox_search import OutboxSearch
 from hive.node.memories.recall import Recaller
 from hive.node.runtime.embedding import Embedding
 from hive.node.runtime.followers.vectoriser import Vectoriser
@@ -28,6 +30,8 @@ class StorageServices:
     index_shares: IndexShares
     scrubber: Scrubber
     eraser: Eraser
+    handovers: HandoverErasure
+    outbox_search: OutboxSearch
     embedding: Embedding
     vectoriser: Vectoriser
     recaller: Recaller
@@ -37,4 +41,6 @@ class StorageServices:
 
     def __init__(self) -> None:
         self.is_current: Callable[[], bool] = lambda: True
-        """An answer to another node cannot carry a warning, so it is declined while this fails."""
+        """Whether the node is ready for reads. It declines other nodes' questions otherwise."""
+        self.is_outdated: Callable[[Sequence[str]], bool] = lambda prefixes: False
+        """Whether the node knows that it may lack writes under these prefixes."""

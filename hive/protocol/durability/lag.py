@@ -3,7 +3,7 @@
 A write is at risk until a holder in another region has confirmed it. If all holders share one
 region, any second copy is enough. Logs are hash chains, so one sequence number for each log records
 what is confirmed. Storage receipts advance it. So do periodic probes, which ask holders for their
-log heads.
+log heads. A confirmation ends when its node is no longer a holder, and the others are asked again.
 
 The node asks connected holders every 5 s while anything is unconfirmed, and again for each status.
 `at_risk` also counts writes that are waiting or have timed out. After a restart that finds no
@@ -14,7 +14,7 @@ writes during that time too, after waiting 3 s for replication to catch up.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from functools import cache, partial
 from itertools import islice
 from typing import Annotated, Final, NamedTuple
@@ -77,6 +77,13 @@ class Backlog(NamedTuple):
     lag_ms: int
 
 
+class Confirmation(NamedTuple):
+    """The length of a log that a node has stored."""
+
+    sequence: int
+    node: bytes
+
+
 class LagMonitor(Component):
     """Answers `CheckWrite` and `MeasureLag`. It sends probes only after one of these commands."""
 
@@ -95,8 +102,8 @@ class LagMonitor(Component):
             self.core, lambda: (self._placement.inputs(), sorted(collector.signer.backends))
         )
         self._store_later = store_later
-        self._confirmed: BoundedMap[tuple[Digest, bool], int] = BoundedMap(LOG_COUNT_MAX)
-        """The confirmed length, keyed by log and by whether only copies in other regions count."""
+        self._confirmed: BoundedMap[tuple[Digest, bool], Confirmation] = BoundedMap(LOG_COUNT_MAX)
+        """The longest one, keyed by log and by whether only copies in other regions count."""
         self.at_partners: BoundedMap[Digest, int] = BoundedMap(LOG_COUNT_MAX)
         """The length that another organisation has confirmed, for logs in `MeasureLag`."""
         self._waiting: dict[RequestId, tuple[str, int]] = {}
@@ -122,7 +129,7 @@ class LagMonitor(Component):
 
     def _follow(self, now: Now) -> None:
         # With another set of holders, a copy that counted may no longer count.
-        self._logs.follow((self._placement.node_count(now), len(self.core.policies.versions)))
+        self._logs.follow((self._placement.revision(now), len(self.core.policies.versions)))
 
     def _at_risk(self, namespace: str, now: Now) -> list[Head]:
         self._follow(now)
@@ -177,28 +184,39 @@ class LagMonitor(Component):
 
     def _unconfirmed(self, heads: Iterable[Head], now: Now) -> Iterator[tuple[Head, int]]:
         """The logs of one namespace that are at risk, each with its confirmed length."""
-        is_remote = None
+        own, holders, is_remote = self.core.own, set[bytes](), False
         row = max((each.row for each in self._collector.signer.backends.values()), default=0)
         for head in heads:
-            if is_remote is None:
-                is_remote = bool(self._remote_holders(head.namespace, now))
+            if not holders:
+                copies = self._placement.holders(head.namespace, now).values()
+                holders = {own.inception, *(copy.node for copy in copies)}
+                is_remote = any(copy.region != own.region for copy in copies)
             if row and (held := self.core.pending.held(head.delta)) and held.row <= row:
-                self._confirm(held, self.core.own.region)
-            confirmed = self._confirmed.get((head.chain, is_remote)) or 0
+                self._confirm(held, own.inception, own.region)
+            confirmed = self._confirmed_length((head.chain, is_remote), holders)
             if confirmed < head.sequence and not self._logs.was_confirmed(head):
                 yield head, confirmed
 
-    def _confirm(self, held: Held | None, region: str) -> None:
+    def _confirmed_length(self, key: tuple[Digest, bool], holders: Container[bytes]) -> int:
+        """Discards the confirmation of a former holder, so that a shorter one can replace it."""
+        confirmation = self._confirmed.get(key)
+        if confirmation and confirmation.node in holders:
+            return confirmation.sequence
+        self._confirmed.pop(key)
+        return 0
+
+    def _confirm(self, held: Held | None, node: bytes, region: str) -> None:
         own = self.core.own
         if held and (header := held.delta.header).writer == own.inception:
             for key in ((header.chain, False), (header.chain, region != own.region)):
-                if header.sequence > (self._confirmed.get(key) or 0):
-                    self._confirmed.put(key, header.sequence)
+                known = self._confirmed.get(key)
+                if known is None or header.sequence > known.sequence:
+                    self._confirmed.put(key, Confirmation(header.sequence, node))
                     self.core.stalls.advanced(Work.REPLICATION, header.namespace)
 
     def receipt_counted(self, receipt: StorageReceipt, copy: Copy) -> None:
         if (copy.node, copy.backend) != (self.core.own.inception, LMDB):
-            self._confirm(self.core.pending.held(receipt.ids[-1]), copy.region)
+            self._confirm(self.core.pending.held(receipt.ids[-1]), copy.node, copy.region)
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         if isinstance(command, MeasureLag):
@@ -339,9 +357,11 @@ class LagMonitor(Component):
             return self.send(sender, LogHeads(ids))
         assert isinstance(message, LogHeads)
         self._unanswered.pop(sender, None)
+        contact = core.contacts.get(sender)
         for held in filter(None, map(core.pending.held, message.ids)):
-            if may_hold(held.delta.header.namespace):
-                self._confirm(held, core.contacts.regions.get(sender) or core.own.region)
+            if contact and may_hold(held.delta.header.namespace):
+                region = core.contacts.regions.get(sender) or core.own.region
+                self._confirm(held, contact.chain.identity, region)
                 header = held.delta.header
                 known = self.at_partners.get(header.chain)
                 if known is not None and self._is_partner(sender):

@@ -53,6 +53,7 @@ class Placement:
         self._declined: BoundedMap[tuple[PeerId, str], int] = BoundedMap(REMEMBERED_COUNT_MAX)
         self._nodes: dict[PeerId, tuple[Inception, Copy]] = {}
         self._cached_until_us = 0
+        self._revision = 0
 
     def invalidate(self) -> None:
         """Makes the next call read the roster again."""
@@ -74,7 +75,7 @@ class Placement:
     def holders(self, namespace: str, now: Now) -> dict[PeerId, Copy]:
         """The known nodes that may hold the namespace, including this one."""
         core = self._core
-        self.node_count(now)
+        self.revision(now)
         orgs, regions = core.access.holders.of(namespace), core.access.rules.regions(namespace)
         return {
             peer: copy
@@ -82,18 +83,20 @@ class Placement:
             if org in orgs and admits(regions, copy.region)
         }
 
-    def node_count(self, now: Now) -> int:
-        """How many members the roster has. Reads it again if the cache is old."""
+    def revision(self, now: Now) -> int:
+        """Grows when a node joins or leaves the roster. Reads that again if the cache is old."""
         if now.monotonic_us >= self._cached_until_us:
+            before = self._nodes
             self._nodes = {
                 peer_id(each.node, each.org): (each.org, self._copy_on(each))
                 for each in self._roster.local_members()
             }
             self._cached_until_us = now.monotonic_us + CACHE_US
-        return len(self._nodes)
+            self._revision += before.keys() != self._nodes.keys()
+        return self._revision
 
     def inputs(self) -> object:
-        """The nodes and rules from which `holders` is computed, as of the last `node_count`."""
+        """The nodes and rules from which `holders` is computed, as of the last `revision`."""
         access = self._core.access
         regions = [(x, access.rules.declared_regions(x)) for x in access.rules.region_prefixes()]
         return sorted(self._nodes.items()), access.holders.table(), sorted(regions)

@@ -16,7 +16,7 @@ discards all confirmations.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import field
 from typing import Annotated, Final, NamedTuple
 
@@ -30,10 +30,11 @@ from hive.protocol.limits.requests import Pins
 from hive.protocol.machine import Token
 from hive.protocol.messages import IDS_PER_CHECK, Deltas
 from hive.protocol.persistence.write_queue import WriteQueue
-from hive.protocol.ports import DropCutOff, Position, Truncate
+from hive.protocol.ports import DropCutOff, Position, Truncate, Write
 from hive.protocol.refusals import Refusal
 from hive.protocol.roster.members import ListedNodes, Member
 from hive.protocol.roster.nodes import NodeRoster
+from hive.protocol.state.handed_over import unerased_note
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
 from hive.wire.ids import (
@@ -124,12 +125,14 @@ class Handover(Component):
         write_queue: WriteQueue,
         wants: Callable[[str], bool],
         pins: Pins,
+        on_truncated: Callable[[], None],
     ) -> None:
         super().__init__(core)
         self._roster = NodeRoster(core, members)
         self._write_queue = write_queue
         self._wants = wants
         self._pins = pins
+        self._on_truncated = on_truncated
         self.transfers: dict[str, Transfer] = {}
         self._noting: Token | None = None
         self._receivers: list[PeerId] = []
@@ -256,7 +259,11 @@ class Handover(Component):
         for head in heads:
             core.pending.truncate(head.chain, 0)
         cuts = tuple(Truncate(head.chain, 0) for head in heads)
-        return [self._write_queue.store(core.tokens.fresh(), cuts)] if cuts else []
+        return self._store_erasures(cuts, [head.namespace for head in heads])
+
+    def _store_erasures(self, writes: Sequence[Write], namespaces: Sequence[str]) -> Effects:
+        notes = map(unerased_note, dict.fromkeys(namespaces))
+        return [self._write_queue.store(self.store_token(), (*writes, *notes))] if writes else []
 
     def _offer_cut_offs(self, now: Now) -> Effects:
         """Offers the lost ones among the next page of cut-off entries."""
@@ -314,16 +321,19 @@ class Handover(Component):
         return []
 
     def _drop_cut_offs(self, ids: list[DeltaId]) -> Effects:
-        drops = tuple(map(DropCutOff, ids))
-        return [self._write_queue.store(self.core.tokens.fresh(), drops)] if drops else []
+        kept = filter(None, map(self.core.reader.cut_off, ids))
+        namespaces = [entry.delta.header.namespace for entry in kept]
+        return self._store_erasures(list(map(DropCutOff, ids)), namespaces)
 
     def stored(self, token: Token, now: Now) -> Effects:
         if token == self._noting:
             self._noting = None
+        else:
+            self._on_truncated()
         return []
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
-        return self.stored(token, now)
+        return self.stored(token, now) if token == self._noting else []
 
     def cost(self, message: Record) -> Cost:
         return 1 + PAGE_COUNT // IDS_PER_CHECK, 0

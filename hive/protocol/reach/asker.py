@@ -28,6 +28,7 @@ from hive.protocol.reach.coverage import Branch, Coverage, is_selected
 from hive.protocol.reach.holder import Findings
 from hive.protocol.reach.messages import (
     ANSWERED,
+    OUTDATED_MARK,
     PREFIX_COUNT_MAX,
     REFUSED,
     SIGNED_LABEL,
@@ -286,7 +287,7 @@ class Asker(Component):
     def _accept(self, inquiry: _Inquiry, number: int, check: Verification, now: Now) -> None:
         attempt, response, coverage = inquiry.attempts[number], check.response, inquiry.coverage
         peer, asked = attempt.holder.peer, attempt.selection
-        reasons = {at: code if code in STATUS_OF else "failed" for at, code in response.reasons}
+        reasons = _reasons_in(response)
         names = sorted({delta.header.namespace for delta in check.deltas.values()})
         for name in names:
             status = STATUS_OF[reasons.get(enclosing(reasons, name), "failed")]
@@ -311,7 +312,8 @@ class Asker(Component):
         attempt = inquiry.attempts.pop(number)
         holder, prefixes = attempt.holder, tuple(filter(attempt.selection.get, attempt.selection))
         inquiry.outcomes.append(Outcome(holder.peer, holder.chain, prefixes, reason, findings))
-        if STATUS_OF[reason] not in (ANSWERED, REFUSED) and reason != "not_held":
+        has_failed = STATUS_OF[reason] not in (ANSWERED, REFUSED) and reason != "not_held"
+        if has_failed or reason == "outdated":  # the next question prefers another holder
             self._routing.failed(holder.peer, now)
 
     def _conclude(self, inquiry: _Inquiry, now: Now) -> Gathered:
@@ -326,3 +328,12 @@ class Asker(Component):
             self._fail(inquiry, number, "timeout", now)
         outcomes = tuple(inquiry.outcomes)
         return Gathered(inquiry.local_namespaces, inquiry.coverage.branches, outcomes)
+
+
+def _reasons_in(response: Response) -> dict[str, str]:
+    """The reason code of each prefix, limited to the known codes."""
+    codes = {code: code for code in STATUS_OF}
+    if OUTDATED_MARK in response.reasons:
+        codes["ok"] = "outdated"
+    pairs = (pair for pair in response.reasons if pair != OUTDATED_MARK)
+    return {prefix: codes.get(code, "failed") for prefix, code in pairs}

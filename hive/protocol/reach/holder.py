@@ -37,6 +37,7 @@ from hive.protocol.reach.messages import (
     ANSWERED,
     DELTA_COUNT_MAX,
     DELTAS_BYTES_MAX,
+    OUTDATED_MARK,
     PREFIX_COUNT_MAX,
     REFUSED,
     SIGNED_LABEL,
@@ -63,6 +64,8 @@ class Findings:
     payload: bytes = b""
     is_truncated: bool = False
     reason: str = ""
+    is_outdated: bool = False
+    """Whether this node knows that it may lack writes or forgets of other nodes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,7 +179,7 @@ class Holder(Component):
             return _nothing("stale")
         reader, selection = Reader(agent, region, at_ms), dict(question.selection)
         share = self._kinds[request.kind].share(reader, selection, now, is_remote=True)
-        return share if len(share.reasons) <= PREFIX_COUNT_MAX else _nothing("failed")
+        return share if len(share.reasons) < PREFIX_COUNT_MAX else _nothing("failed")
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, Evaluated)
@@ -207,7 +210,8 @@ class Holder(Component):
         if reads := self._unrecorded(job, sent, now):
             return self._record(ticket, job, reads, findings, now)
         self.core.budgets.served(job.asker, size, now.monotonic_us)
-        found = tuple(share.reasons.items()), tuple(envelopes), findings.payload, is_truncated
+        reasons = (*([OUTDATED_MARK] if findings.is_outdated else ()), *share.reasons.items())
+        found = reasons, tuple(envelopes), findings.payload, is_truncated
         return self.send(job.asker, Response(job.question.number, *found))
 
     def _unrecorded(self, job: _Job, sent: Sequence[Delta], now: Now) -> list[Read]:

@@ -26,6 +26,7 @@ REFUSED: Final = "refused"
 UNAVAILABLE: Final = "unavailable"
 STATUS_OF: Final = {
     "ok": ANSWERED,
+    "outdated": ANSWERED,
     "partly_withheld": ANSWERED,
     "policy": REFUSED,
     "residency": REFUSED,
@@ -46,6 +47,13 @@ STATUS_OF: Final = {
     "timeout": "timed_out",
 }
 """The status of each reason code. Only codes are sent, so a holder cannot put text in a report."""
+
+OUTDATED_MARK: Final = ("", "outdated")
+"""The first of an answer's `reasons` if its holder knows that it may lack writes.
+
+It stands beside the reason of each prefix, because an asker discards the deltas of a prefix whose
+code it does not know.
+"""
 
 _PREFIX: Final = Text(NAMESPACE_BYTES_MAX)
 

@@ -6,17 +6,18 @@ still list them.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from hive.memory.deltas.log import Head
-from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.protocol.ports import DropMeta, PutMeta, StoreReader, noted
 from hive.trust.records import chain_digest
 from hive.wire.clock import Hlc
 from hive.wire.codec import Array, Fields, Integer, Octets, Text, decode_untrusted, encode
-from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, ZERO_DIGEST, DeltaId
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, ZERO_DIGEST, DeltaId, digest
 
 _META: Final = "handed-over"
+_UNERASED_PREFIX: Final = "handed-over-unerased/"
 _ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 _LOGS: Final = Array(Fields((Text(NAMESPACE_BYTES_MAX), _ID, _ID, Integer())), 2**20)
 _UNKNOWN: Final = DeltaId(ZERO_DIGEST), Hlc(0)
@@ -45,3 +46,23 @@ def _parse(note: bytes) -> list[Head]:
         Head(chain_digest(author, writer, name), name, author, writer, sequence, *_UNKNOWN)
         for name, author, writer, sequence in decode_untrusted(note, _LOGS, bytes_max=len(note))
     ]
+
+
+def unerased_note(namespace: str) -> PutMeta:
+    """Store it with the truncation. It stays until the namespace has left the node's files."""
+    return PutMeta(_unerased_meta(namespace), namespace.encode())
+
+
+def drop_unerased_note(namespace: str) -> DropMeta:
+    return DropMeta(_unerased_meta(namespace))
+
+
+def unerased_namespaces(reader: StoreReader) -> Iterator[str]:
+    """The namespaces that were handed over, and whose text may still be in the node's files."""
+    name = _UNERASED_PREFIX
+    while (found := reader.meta_after(name)) and (name := found[0]).startswith(_UNERASED_PREFIX):
+        yield found[1].decode(errors="replace")
+
+
+def _unerased_meta(namespace: str) -> str:
+    return _UNERASED_PREFIX + digest("hive/handed-over", namespace.encode()).hex()

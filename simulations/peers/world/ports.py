@@ -13,6 +13,7 @@ ports_without_node = partial(
     erasure_progress=lambda held: Progress.PENDING,
     draft_progress=lambda action: Progress.NOT_STORED,
     handover_progress=lambda namespace: Progress.PENDING,
+    erase_handed_over=lambda: None,
     has_remnants=lambda: True,
     check_edits=None,
     wake_reviewer=None,

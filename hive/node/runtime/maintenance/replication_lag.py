@@ -7,8 +7,10 @@ from typing import Any, Final
 import trio
 
 from hive.memory.durability import LOCAL
+from hive.node.facades.writes import Holder
 from hive.node.runtime.driver import Driver
 from hive.protocol.durability.commands import MeasureLag
+from hive.protocol.membership.messages import Standing
 
 SAMPLE_INTERVAL_S: Final = 5
 ROWS_PER_TURN: Final = 32
@@ -34,7 +36,7 @@ async def replication_status(driver: Driver, *, with_erased: bool = False) -> li
     has_unknown_nodes = bool(orgs_without(members))
     for name in names:
         holders = writes.holders(name)
-        reachable = [each for each in holders if each.is_reachable]
+        reachable = [each for each in holders if _is_reachable(driver, each)]
         at_risk, lag_ms = writes.backlog(heads.get(name, []))
         rows.append(
             {
@@ -54,3 +56,16 @@ async def replication_status(driver: Driver, *, with_erased: bool = False) -> li
         if len(rows) % ROWS_PER_TURN == 0:
             await trio.lowlevel.checkpoint()
     return rows
+
+
+def _is_reachable(driver: Driver, holder: Holder) -> bool:
+    """A contact that stops before it has joined this node's cell is never declared dead."""
+    network = driver.facades.network
+    is_stopped = driver.datagrams is None  # a command has opened the home
+    if is_stopped or not holder.is_reachable:
+        return False
+    if holder.peer == driver.facades.own.peer or network.is_connected(holder.peer):
+        return True
+    topology = network.topology
+    is_in_cell = topology.place_of(holder.peer) == topology.place
+    return not is_in_cell or topology.standing(holder.peer) == Standing.ALIVE

@@ -55,12 +55,13 @@ class Questions:
         vectoriser: Vectoriser,
         aggregator: Aggregator,
         is_current: Callable[[], bool],
+        is_outdated: Callable[[Sequence[str]], bool],
     ) -> None:
         self._vectoriser = vectoriser
         self._driver, self._graph, self._facades = driver, graph, driver.facades
         self.aggregator = aggregator
         self._is_current = is_current
-        """An answer to another node cannot carry a warning, so it is declined while this fails."""
+        self._is_outdated = is_outdated
         self._limiters: dict[bytes, trio.CapacityLimiter] = {}
         self.evaluators: dict[str, Callable[[Evaluate], Awaitable[Findings]]] = {
             **dict.fromkeys(RECALL_KINDS, self._recall),
@@ -76,11 +77,14 @@ class Questions:
                 await self.aggregator.serve(job)
             return
         try:
+            was_outdated = self._is_outdated(job.namespaces)  # a catch-up can end meanwhile
             with trio.move_on_after(EVALUATION_S_MAX):
                 async with limiter:
                     findings = await self.evaluators[job.kind](job)
             if not self._is_current():
                 findings = Findings(reason="stale")
+            elif was_outdated or self._is_outdated(job.namespaces):
+                findings = replace(findings, is_outdated=True)
         except MalformedFrame:
             findings = Findings(reason="unsupported")
         except Exception as error:  # noqa: BLE001 (P13: no peer's input may stop the node)

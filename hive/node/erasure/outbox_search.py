@@ -1,0 +1,113 @@
+"""Answers the other nodes of the organisation about this node's outbox, for their subject requests.
+
+A queued write never leaves its node, so the asking node gets only a count. A search erases nothing:
+only this node's operator has seen the write.
+
+A case does not keep its term, so its certificate cannot search again. This node therefore remembers
+which writes a case's search has matched, and which it has cleared. Any other write from before the
+request counts as a match, as after a restart.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, NamedTuple
+
+from hive.lazy_dataclass import dataclass
+from hive.memory.erasure.terms import TERM_BYTES_MAX, Term
+from hive.node.concurrency.pacing import paced_map
+from hive.node.concurrency.waiting import until
+from hive.node.erasure.eraser import Eraser
+from hive.node.erasure.matching import Matcher
+from hive.node.facades.all import Facades
+from hive.node.outbox.queue import Outbox
+from hive.node.standbys.channel import Channel, Session
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.policy.queued_writes import Queued
+from hive.trust.capability import covers_namespace
+from hive.wire.codec import Flag, Integer, Octets, Text
+from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, DeltaId
+from hive.wire.schema import Record, record
+
+CASE_COUNT_MAX: Final = 256
+PASS_WAIT_S: Final = 2
+POLL_S: Final = 0.1
+
+
+@record("outbox-query", 1, bytes_max=4_096)
+@dataclass(frozen=True, slots=True)
+class OutboxQuery(Record):
+    """With a `term`, searches the writes at or below `prefix`. Without one, counts the writes up to
+    `before_ms` that no search of `case` has cleared, and its later matches."""
+
+    case: Annotated[bytes, Octets(0, DIGEST_BYTES)]
+    before_ms: Annotated[int, Integer()]
+    prefix: Annotated[str, Text(NAMESPACE_BYTES_MAX)] = ""
+    term: Annotated[str, Text(TERM_BYTES_MAX)] = ""
+
+
+@record("outbox-report", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class OutboxReport(Record):
+    write_count: Annotated[int, Integer()]
+    has_remnants: Annotated[bool, Flag()]
+    """Whether the store's file may still have a write that was discarded."""
+
+
+class _Search(NamedTuple):
+    searched: frozenset[DeltaId] = frozenset()
+    matched: frozenset[DeltaId] = frozenset()
+
+
+class OutboxSearch:
+    def __init__(self, facades: Facades, outbox: Outbox, eraser: Eraser, channel: Channel) -> None:
+        self._facades = facades
+        self._outbox = outbox
+        self._eraser = eraser
+        self._searches: BoundedMap[bytes, _Search] = BoundedMap(CASE_COUNT_MAX)
+        channel.handlers[OutboxQuery.LABEL] = self._answer
+
+    async def _answer(self, session: Session, untrusted: bytes) -> OutboxReport:
+        return await self.report(OutboxQuery.from_body_untrusted(untrusted), session.peer.region)
+
+    async def report(self, query: OutboxQuery, region: str) -> OutboxReport:
+        """It leaves out the namespaces that may not be in the asking node's region."""
+        access = self._facades.access
+        writes = [
+            queued
+            for queued in self._outbox.entries.values()
+            if not queued.is_forget and access.may_be_in((region,), queued.write.namespace)
+        ]
+        search = self._searches.get(query.case) or _Search()
+        if query.term:
+            matched = await self._matches(query, writes)
+            if query.case:
+                searched = frozenset(queued.id for queued in writes)
+                self._searches.put(
+                    query.case, _Search(searched, search.matched & searched | matched)
+                )
+            return OutboxReport(len(matched), has_remnants=False)
+        count = sum(
+            queued.id in search.matched
+            or (queued.at_ms <= query.before_ms and queued.id not in search.searched)
+            for queued in writes
+        )
+        return OutboxReport(count, bool(query.case) and not await self._erase_remnants())
+
+    async def _matches(self, query: OutboxQuery, writes: list[Queued]) -> frozenset[DeltaId]:
+        term = Term(query.term)
+        matcher = Matcher(term)
+
+        def match(queued: Queued) -> DeltaId | None:
+            name = queued.write.namespace
+            if not covers_namespace(query.prefix, name):
+                return None
+            return queued.id if matcher.fields(queued.held.delta) or term.scope_in(name) else None
+
+        return frozenset(filter(None, await paced_map(match, writes)))
+
+    async def _erase_remnants(self) -> bool:
+        """Starts a pass if one is needed. True if the discarded writes have left the file."""
+        drafts = self._facades.approvals.drafts
+        if drafts.unscrubbed_count:
+            self._eraser.erase_soon()
+        return await until(lambda: not drafts.unscrubbed_count, POLL_S, PASS_WAIT_S)
