@@ -32,13 +32,13 @@ def test_a_namespace_too_large_for_one_bundle_is_exported_in_parts(
     store = Counted()
     logs = [chain_of(60, pen(author), together=60) for author in ("ann", "bob", "carl", "dora")]
     store.apply([write for log in logs for write in put(log)])
-    whole = part_of(store, "acme/notes")
+    whole = part_of(store, ["acme/notes"])
     assert (len(whole.held), whole.following) == (240, "")
     monkeypatch.setattr(exports, bound, most)
     store.read_count = 0
-    first = part_of(store, "acme/notes")
+    first = part_of(store, ["acme/notes"])
     assert (len(first.held), store.read_count) == (120, 180)
-    second = part_of(store, "acme/notes", first.following)
+    second = part_of(store, ["acme/notes"], first.following)
     assert (*first.held, *second.held) == whole.held
     assert second.following == ""
 
@@ -49,9 +49,9 @@ def test_a_part_can_start_inside_a_log_and_an_invalid_cursor_is_refused(
     store = Counted()
     store.apply(put(chain_of(PAGE_COUNT + 9, together=1)))
     monkeypatch.setattr(exports, "DELTA_COUNT_MAX", PAGE_COUNT)
-    first = part_of(store, "acme/notes")
-    assert [each.row for each in part_of(store, "acme/notes", first.following).held] == list(
+    first = part_of(store, ["acme/notes"])
+    assert [each.row for each in part_of(store, ["acme/notes"], first.following).held] == list(
         range(PAGE_COUNT + 1, PAGE_COUNT + 10)
     )
     with pytest.raises(ConfigError):
-        part_of(store, "acme/notes", "behind the last")
+        part_of(store, ["acme/notes"], "behind the last")

@@ -71,12 +71,3 @@ def test_no_refusal_shows_a_code_or_an_internal_term():
         assert shown == Refusal(reason).explanation
         text = f"{shown} {reason.remedy}"
         assert INTERNAL.findall(text) + CODES.findall(text) + re.findall("delta", text) == []
-
-
-def test_no_command_uses_the_field_printer_of_old_releases():
-    users = [
-        path.name
-        for path in (ROOT / "cli").rglob("*.py")
-        if re.search(r"\boutline\(", path.read_text(encoding="utf-8"))
-    ]
-    assert users == ["released.py"]

@@ -31,7 +31,12 @@ def commands():
         options = [option for option in options if not option.hidden]
         arguments = [each for each in command.params if isinstance(each, click.Argument)]
         description = {
-            "switches": [name for each in options if each.is_flag for name in each.opts],
+            "switches": [
+                name
+                for each in options
+                if each.is_flag
+                for name in (*each.opts, *each.secondary_opts)
+            ],
             "options": [name for each in options if not each.is_flag for name in each.opts],
             "repeatable": [name for each in options if each.multiple for name in each.opts],
             "required": [each.opts for each in options if each.required],

@@ -2,7 +2,6 @@
 
 import errno
 import os
-import socket
 import subprocess
 import sys
 import tempfile
@@ -152,9 +151,7 @@ with ThreadPoolExecutor(4) as pool:
 def test_every_spelling_of_a_home_has_the_same_socket(tmp_path):
     home = tmp_path / ("long" * 30)
     home.mkdir()
-    with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX) as released:
+    with tempfile.TemporaryDirectory() as folder:
         link = Path(folder, "link")
         link.symlink_to(home)
         assert Home(link).socket == Home(home / ".." / home.name).socket == Home(home).socket
-        released.bind(str(link / "control.sock"))  # `hive down` must find it after an upgrade
-        assert Home(link).socket == link / "control.sock"

@@ -8,8 +8,8 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.governance import decide, signed_alone
 from hive.errors import StoreError
-from hive.node.identity.lone_node import nodes_of_lone_org
-from hive.node.monitoring.federation.recovery import own_identities, unconfirmed_members
+from hive.node.monitoring.federation.lost_voters import is_lone_copy_of_voter
+from hive.node.monitoring.federation.recovery import unconfirmed_members
 from hive.protocol.certified_log.charter import RESET
 from hive.protocol.commands import Done
 from hive.protocol.consensus.service import SubmitCharter
@@ -46,12 +46,7 @@ async def _take_over_vote(call: Call) -> None:
     No other node can have a later entry, so the reset drops no policy.
     """
     node = call.node
-    voters = {voter.node for voter in node.governance.status().voters}
-    former = own_identities(node) - {node.own.inception}
-    if not voters or not voters <= former or node.network.connected_count:
-        return
-    nodes = {record.inception for record in nodes_of_lone_org(node.store)}
-    if not nodes or not nodes <= own_identities(node):
+    if not is_lone_copy_of_voter(node):
         return
     if charter := await signed_alone(node, RESET):
         await decide(node, SubmitCharter(charter))

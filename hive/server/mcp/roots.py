@@ -48,8 +48,8 @@ class RootRequests:
                 return folders_of(await answers.receive())
             raise TransportError(
                 f"the host did not name its open folders within {ANSWER_S} s, so nothing was done",
-                hint="repeat the call. If that keeps failing, the user can give `hive mcp "
-                "--project` the project's path",
+                hint="repeat the call. If that keeps failing, the user can add "
+                "`--project PATH` to `hive mcp` in the host's settings",
             )
         finally:
             self._waiting.pop(id, None)

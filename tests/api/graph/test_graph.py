@@ -65,7 +65,7 @@ def test_every_interface_gives_the_same_answer(served, run):
 
 def test_unix_seconds_are_refused_and_dates_in_1970_are_not(served, run, tmp_path):
     link = {"subject": "Unix", "relation": "is", "object": "new", "valid_from": 1_700_000_000}
-    with pytest.raises(ConfigError, match=r"links\[0\]: valid_from 1700000000 is ambiguous"):
+    with pytest.raises(ConfigError, match=r"links\[0\]: `valid_from` 1700000000 is ambiguous"):
         served.operator.link_many([link])
     (tmp_path / "links").write_text(json.dumps(link | {"valid_from": "1970-02-01"}))
     run(f"kg import {tmp_path}/links")

@@ -174,7 +174,7 @@ def test_where_filters_reads_and_forgets_by_the_current_version(hive, at):
         assert texts(find("pump", offset=1, **late)) == found[1:]
     hive.forget_matching(where={"row": {"$in": [0, 1, 2]}}, **at)
     assert texts(hive.list(**at)) == ["pump 0", "pump 5", "pump 4", "pump 3"]
-    with pytest.raises(ConfigError, match="no filter"):
+    with pytest.raises(ConfigError, match="`where` is empty"):
         hive.forget_matching(where={})
 
 

@@ -85,7 +85,7 @@ def test_what_cannot_be_erased_is_reported_and_keeps_the_certificate_incomplete(
     assert (failed.exit_code, "forget_any" in failed.stderr) == (1, True)
     done = laptop.ask("subject", "erase", NAME, "--yes")
     assert [each["outcome"] for each in done["entries"]] == ["permanent", "forgotten", "forgotten"]
-    assert "home/anna-schmidt" in done["warnings"][0]
+    assert "anna-schmidt" not in laptop.type("namespaces").stdout
     (case,) = laptop.ask("subject", "cases")["cases"]
     assert (case["entry_count"], case["forgotten_count"]) == (3, 2)
     file = str(tmp_path / "certificate.json")

@@ -71,6 +71,7 @@ def test_an_older_backup_revives_a_retired_namespace_only_in_another_home(tmp_pa
     rescue.ask("restore", str(backup))
     shutil.copytree(tmp_path / "keys", rescue.home / "keys")
     rescue.ask("export", "-n", OLD, "-o", file := str(tmp_path / "old.jsonl"))
+    laptop.ask("confirm-revocations", "--yes")
     laptop.ask("import", file, "-n", "acme/rescued")
     assert "the otter is secret" in laptop.type("list", "-n", "acme/rescued").output
 

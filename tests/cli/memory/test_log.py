@@ -20,7 +20,7 @@ def test_proven_forks_are_printed_with_the_entries() -> None:
         "state": "live",
         "text": "otters hold hands",
     }
-    text = shown({"entries": [entry], "forks": [FORK]})
+    text = shown({"entries": [entry], "forks": [FORK], "healed_forks": []})
     assert text.index("otters hold hands") < text.index("Fork proven:")
     assert "as entry 2 in commons/notes" in text
-    assert shown({"entries": [], "forks": [FORK]}).startswith("Fork proven:")
+    assert shown({"entries": [], "forks": [FORK], "healed_forks": []}).startswith("Fork proven:")

@@ -87,9 +87,9 @@ def test_a_copy_of_the_only_voter_is_told_the_command_that_works(home):
     try:
         assert "new identity" in typed(copy, "up", "--detach").stderr
         remedy = findings(copy)["no_lease"]["remedy"]
-        assert "`hive governance reset` here" in remedy
+        assert "`hive confirm-revocations`" in remedy
         assert remedy in typed(copy, "remember", "an otter").stderr
-        ask(copy, "governance", "reset", "--yes")
+        ask(copy, "confirm-revocations", "--yes")
         remember(copy, "an otter")
     finally:
         typed(copy, "down")

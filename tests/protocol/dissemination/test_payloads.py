@@ -4,7 +4,14 @@ from hive.protocol.dissemination.messages import Graft
 from hive.protocol.dissemination.payloads import ANNOUNCED, Payload, Payloads
 from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import MonotonicUs
-from tests.protocol.dissemination.helpers import ALICE, NAME, flood_then_honest, id_of, pushes
+from tests.protocol.dissemination.helpers import (
+    ALICE,
+    NAME,
+    Bench,
+    flood_then_honest,
+    id_of,
+    pushes,
+)
 
 
 def test_a_payload_cached_again_after_its_id_was_evicted_is_counted_once() -> None:
@@ -19,6 +26,7 @@ def test_a_payload_cached_again_after_its_id_was_evicted_is_counted_once() -> No
 
 
 def test_a_flood_evicts_only_its_own_payloads() -> None:
-    bench, _ = flood_then_honest(TreeConfig(cache_bytes_max=1_000))
+    bench = Bench(ALICE, tree=TreeConfig(cache_bytes_max=1_000))
+    flood_then_honest(bench)
     assert pushes(bench.hear(ALICE, Graft(NAME, id_of(1)))) == [ALICE]
     assert bench.machine.tree.payloads.bytes_kept == 1_000

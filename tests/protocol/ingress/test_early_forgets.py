@@ -123,17 +123,20 @@ def test_a_hidden_body_is_not_served_to_peers():
 
 @pytest.mark.parametrize("is_restricted", [False, True])
 def test_it_is_passed_on_only_to_a_peer_that_may_hold_it(is_restricted):
+    """The node lacks the target, so it cannot know that the peer might have a copy."""
     scene = Scene()
+    target = scene.log[1]
     regions = (scene.node.peer.core.own.region,) if is_restricted else ()
-    forget = scene.forget(scene.target, residency=regions)
+    forget = scene.forget(target, residency=regions)
     scene.offer(forget)
-    assert scene.is_hidden(scene.target)
 
     want = WantForgets((LogRange(COMMONS, forget.header.chain, 1, forget.header.sequence),))
     request = ev.FrameReceived(PEERS[1], want.to_body())
     effects = scene.node.peer.handle(request, scene.world.now(scene.node))
     sent = b"".join(effect.payload for effect in effects if isinstance(effect, ev.SendFrame))
-    assert (scene.target.id in sent) != is_restricted
+    assert (target.id in sent) != is_restricted
+    scene.store(target)
+    assert not scene.is_readable(target)
 
 
 @pytest.mark.parametrize("fault", ["signature", "body", "epochs", "sealed", "organisation"])

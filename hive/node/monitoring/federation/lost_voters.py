@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from hive.federation.file import holds_root
+from hive.node.identity.lone_node import nodes_of_lone_org
+from hive.node.monitoring.federation.recovery import own_identities
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names
 from hive.trust.identity.clones import clones_in, sources_of
@@ -17,12 +19,28 @@ NO_LOG_REMEDY: Final = (
     "This node has no copy of the governance log. Start a node that has one. If a restore or a "
     "revert has lost every copy, the root's holders run `hive governance enable`."
 )
+LONE_COPY_REMEDY: Final = (
+    "This home was restored or copied, and its original is the only voter. If it replaces the "
+    "original, run `hive confirm-revocations`, which gives it the vote."
+)
 
 
 def lease_remedy(node: Node, namespace: str, default: str) -> str:
     if not node.governance.is_enabled:
         return NO_LOG_REMEDY
+    if is_lone_copy_of_voter(node) and holds_root(node.trust, node.keyring):
+        return LONE_COPY_REMEDY
     return (_voter_remedy(node) or default) + _restored_issuer_remedy(node, namespace)
+
+
+def is_lone_copy_of_voter(node: Node) -> bool:
+    """Whether the federation has only this home, and a former identity of it has the vote."""
+    former = own_identities(node) - {node.own.inception}
+    voters = {voter.node for voter in node.governance.voters.members}
+    if not voters or not voters <= former or node.network.connected_count:
+        return False
+    nodes = {record.inception for record in nodes_of_lone_org(node.store)}
+    return bool(nodes) and nodes <= {*former, node.own.inception}
 
 
 def _voter_remedy(node: Node) -> str:
