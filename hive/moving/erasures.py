@@ -41,6 +41,7 @@ from hive.node.erasure.former_holders import (
 )
 from hive.node.erasure.remains import ending_forgets
 from hive.node.presentation import views
+from hive.node.presentation.erased_scopes import shown_name
 from hive.node.projects.former_copies import successions_in
 from hive.policy.decisions import ALLOW
 from hive.protocol.ports import PutMeta
@@ -263,13 +264,23 @@ class Erasures:
         if not reissue.delta.body or self._new.retention.has_ended(reissue.delta.header):
             return
         call = await self._reissues.forgetter([reissue])
+        position = self._erased_scope_position(reissue)
         for namespace, draft in forgetting([reissue], ERASED_DURING_MOVE):
-            await call.write(namespace, [draft])
+            await call.write(namespace, [ending(draft, position) if position else draft])
         if (held := self._new.store.delta(reissue.delta.id)) and held.delta.body:
             raise StateError(
                 f"re-issue {reissue.delta.id.hex()[:12]} of an erased memory was not forgotten",
                 hint="ask the organisation's operator to run `hive forget` with this id",
             )
+
+    def _erased_scope_position(self, reissue: Held) -> int:
+        """Where its new namespace has the id of a scope that the old node erased; 0 if nowhere."""
+        header, store = reissue.delta.header, self._old.store
+        for original in filter(None, (store.delta(origin.id) for origin in origins_of(header))):
+            old = original.delta.header.namespace
+            if (shown := shown_name(store, old)) != old:
+                return shown.count("/") + header.namespace.count("/") - old.count("/")
+        return 0
 
     def holders_left_behind(self) -> PutMeta:
         old = self._old

@@ -22,6 +22,7 @@ from hive.node import clocks
 from hive.node.coordination.lost_tables import is_damaged, was_lost_recently
 from hive.node.coordination.requests import Ordering, is_coordinated
 from hive.node.monitoring.writes import with_nodes
+from hive.node.presentation.erased_scopes import shown_name
 from hive.protocol.commands import Declined
 from hive.protocol.coordination.messages import ANY_REVISION, Change, Status, Verb
 from hive.protocol.coordination.service import Ordered
@@ -136,7 +137,7 @@ async def _held(call: Call, namespace: str, names: list[str]) -> list[tuple[Ince
             if entry.is_live(call.now_ms) and _may_end(call, entry):
                 held = HeldClaim(
                     name=name,
-                    namespace=namespace,
+                    namespace=shown_name(call.node.store, namespace),
                     fence=entry.revision,
                     expires_at_ms=entry.until_ms,
                     holder=_name_of(call, holder),

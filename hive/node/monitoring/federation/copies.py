@@ -120,7 +120,8 @@ async def single_copy_report(node: Node) -> tuple[list[Finding], list[str]]:
     except HiveError as error:  # another finding reports the damaged key file or store
         return [], [f"Copies were not counted: {error}."]
     by_node: dict[str, list[str]] = {}
-    for name, member in _single_copies(node, survey, stored).items():
+    shown = await node.driver.erased_scopes.visible(stored)
+    for name, member in _single_copies(node, survey, shown).items():
         by_node.setdefault(member.name, []).append(name)
     details = [f"only {holder} has {listed_names(names)}" for holder, names in by_node.items()]
     if len(survey.answered) + len(survey.silent) == 1:
