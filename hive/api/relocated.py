@@ -18,7 +18,6 @@ from hive.memory.sharing import Role
 from hive.node.concurrency.pacing import paced_map
 from hive.node.projects.copies import Copies
 from hive.node.projects.layouts import Layout
-from hive.trust.capability import covers_namespace
 from hive.wire.ids import DeltaId
 
 
@@ -105,7 +104,7 @@ def _is_private_copy(call: Call, namespace: str, copies: Copies) -> bool:
 
 def _is_reachable(call: Call, held: Held) -> bool:
     scope = call.scope.name if call.scope.confines_ids else ""
-    return covers_namespace(scope, held.delta.header.namespace) and bool(call.get(held.delta.id))
+    return call.scope.covers(scope, held.delta.header.namespace) and bool(call.get(held.delta.id))
 
 
 async def follow_key(call: Call, namespace: str, key: str, current: Held | None) -> Held | None:

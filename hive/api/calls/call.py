@@ -505,7 +505,7 @@ class Call:
     def require_in_scope(self, held: Held) -> Held:
         """Returns a delta that the caller named; raises `NotFound` if the scope excludes it."""
         scope, id, namespace = self.scope, held.delta.id, held.delta.header.namespace
-        if scope.confines_ids and not covers_namespace(scope.name, namespace):
+        if scope.confines_ids and not scope.covers(scope.name, namespace):
             self.denied.setdefault(namespace, []).append(id)
             raise NotFound(
                 f"{id.hex()[:12]} is not in {scope.name[:ECHO_MAX]}",

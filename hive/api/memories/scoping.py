@@ -104,7 +104,8 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
         project, arguments[place] = project._replace(is_exclusive=True), ""
     is_listing = place == "prefix" or operation.name == "log"
     is_local = arguments.get("reach", "local") == "local"
-    follows_project = place == "prefix" and operation.is_read and is_local
+    is_followed = place == "prefix" or operation.confines_ids
+    follows_project = is_followed and operation.is_read and is_local
     call.scope = CallScope(
         arguments.get(place) or "",
         base if operation.is_read else "",

@@ -26,6 +26,9 @@ def test_a_former_private_name_reads_the_current_memories(in_world):
         expected = ["Deploy with make release", "Lint with ruff", "Only here"]
         assert await ann.texts(private) == expected
         assert (await ann.call("taxonomy", **old))["total"] == 3
+        for listed in (await ann.call("list", **old))["memories"]:
+            assert (await ann.call("get", id=listed["id"], **old))["text"] == listed["text"]
+        assert (await ann.call("get", id=id, **old))["text"] == expected[0]
         found = await ann.call("recall", text="How do we deploy what Shop runs on?", **old)
         assert [hit["text"] for hit in found["hits"] if "Deploy" in hit["text"]] == expected[:1]
         for links in (found["links"], (await ann.call("kg_links", **old))["links"]):

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from hive import connect
 from tests.support.cli.shell import Laptop
 
 
@@ -120,3 +121,19 @@ def test_a_namespace_too_large_for_a_bundle_goes_into_several_that_verify(
     assert not output.exists()
     piped = laptop.type("export", "--namespace", "home", "-o", "-")
     assert (piped.exit_code, "write to files" in piped.stderr) == (2, True)
+
+
+def test_a_projects_present_namespace_is_no_child_of_its_former_name(laptop, tmp_path):
+    repository = {"name": "shop", "folder": "shop", "path": "a" * 16, "origin": "a" * 16}
+    with connect(laptop.home) as hive:
+        former = hive.call("project", repository=repository)["namespace"]
+        id = hive.remember("Deploy with make ship", namespace=former)["id"]
+        hive.call("project_bind", repository=repository, namespace="commons/shop")
+        hive.update(id, text="Deploy with make release")
+    file = tmp_path / "shop.jsonl"
+    laptop.ask("export", "-n", former, "-o", str(file))
+    assert json.loads(file.read_text())["text"] == "Deploy with make release"
+
+    laptop.ask("remember", "Pin the version", "-n", "commons/shop/api")
+    refused = laptop.type("export", "-n", former, "-o", str(tmp_path / "again.jsonl"))
+    assert "(1), such as commons/shop/api" in refused.stderr
