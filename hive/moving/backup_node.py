@@ -91,6 +91,7 @@ def _reading_settings(saved: NodeConfig) -> NodeConfig:
         federation=saved.federation,
         agent=saved.agent,
         namespace=saved.namespace,
+        namespace_aliases=saved.namespace_aliases,
         retention=saved.retention,
         residency=saved.residency,
         map_mib_max=saved.map_mib_max,

@@ -30,6 +30,7 @@ from hive.moving.import_history import copy_import_history, rename_import_histor
 from hive.moving.plan import Offer, Plan
 from hive.moving.reissues import Reissues
 from hive.moving.transfer import Progress, operator_call, require_private
+from hive.node.config import NodeConfig
 from hive.node.home import Home
 from hive.node.inventory.items import Move
 from hive.node.inventory.stored import meta_that_is
@@ -72,8 +73,13 @@ class _BackupPlan(Plan):
 
     queues_overtaken_values = False  # the backup still has them
 
-    def __init__(self, importer: Call, survey: Survey, request: BackupImport) -> None:
+    def __init__(
+        self, importer: Call, survey: Survey, request: BackupImport, lost: NodeConfig
+    ) -> None:
         self._importer = importer
+        has_moved = lost.alias_of(lost.namespace) != lost.namespace
+        self._moved_personal = lost.namespace if has_moved and not request.namespace else ""
+        """Such as `bob/home`. Hosts find its projects only below the home's own namespace."""
         self._keeps_names = not request.namespace
         node = importer.node
         into = request.namespace or node.settings.namespace
@@ -92,6 +98,8 @@ class _BackupPlan(Plan):
 
     def namespace(self, old: str) -> str:
         """A name is kept if the agent may write there, and no other organisation can read it."""
+        if self._moved_personal and covers_namespace(self._moved_personal, old):
+            return self.into + old.removeprefix(self._moved_personal)
         node = self._importer.node
         is_private = not covers_namespace(COMMONS, old) and all(
             org == node.own.org for org in node.access.receivers(old)
@@ -126,7 +134,7 @@ async def _import(old: Node, new: Node, request: BackupImport, shown: Progress) 
     importer = Call(new, SharedState(new), OPERATOR, request.agent, read_only=False)
     with blaming_backup():
         entries = await read_own_entries(operator_call(old))
-    plan = _BackupPlan(importer, await survey_of(old, entries), request)
+    plan = _BackupPlan(importer, await survey_of(old, entries), request, old.settings)
     copier = Copier(old, new, plan, entries)
     await copier.wait_until_ready(*plan.destinations)
     if any(missed := await copier.erasures.missed()):

@@ -158,3 +158,38 @@ def test_restore_names_this_way_when_it_lacks_the_keys(old, tmp_path):
     backup = backed_up(old)
     for home in (Laptop(tmp_path / "empty"), new_home(tmp_path, "new")):
         assert f"`hive import {backup}`" in home.type("restore", backup).stderr
+
+
+def test_a_scope_that_a_later_backup_has_erased_is_not_named(tmp_path):
+    old = new_home(tmp_path, "old", "--org", "acme")
+    old.ask("remember", "Drinks tea", "--scope-id", "ann.weller@example.org")
+    old.ask("remember", "Pump seven leaks")
+    with connect(old.home) as hive:
+        hive.claim("renewal", scope_id="ann.weller@example.org")
+    monday = backed_up(old)
+    old.ask("subject", "erase", "ann.weller@example.org", "--yes")
+    new = new_home(tmp_path, "new")
+
+    for backup in (monday, backed_up(old, "tuesday")):
+        new.ask("import", backup)
+
+    assert "home/acme/hive.erased" in str(new.ask("log"))
+    for home in (old, new):  # `doctor` lists the namespaces that only this node has
+        with connect(home.home) as hive:
+            for operation in ("taxonomy", "log", "doctor", "claim_list"):
+                assert "weller" not in str(hive.call(operation)), operation
+
+
+def test_the_personal_namespace_of_a_moved_home_becomes_the_new_homes(tmp_path):
+    old = new_home(tmp_path, "old", "--org", "bob")
+    settings = old.home / "config.toml"
+    kept = [line for line in settings.read_text().splitlines() if not line.startswith("namespace")]
+    moved = ['namespace = "bob/home"', 'namespace_aliases = ["home=bob/home"]']
+    settings.write_text("\n".join([*moved, *kept]))
+    old.ask("remember", "Likes tea")
+    old.ask("remember", "Deploy with make ship", "--namespace", "home/shop-f6ef4e0a")
+    new = new_home(tmp_path, "new")
+
+    new.ask("import", backed_up(old))
+
+    assert texts(new) == [("home", "Likes tea"), ("home/shop-f6ef4e0a", "Deploy with make ship")]
