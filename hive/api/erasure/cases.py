@@ -27,7 +27,7 @@ from hive.api.erasure.scope_gaps import Gap, ancestor_without, gap_with_id
 from hive.api.erasure.selection import Match, Selection
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.erasure.case_notes import GAP, CaseNotes, case_key, searched_logs
+from hive.node.erasure.case_notes import GAP, SEARCH, CaseNotes, case_key, searched_logs
 from hive.policy.actions import Party, Proposal, WriteRef
 from hive.protocol.erasure.receipts import erasable
 from hive.protocol.ports import PutMeta, StoreReader, noted
@@ -184,6 +184,7 @@ def _mark_writes(
         if (name := ancestor_without(selection.term, prefix)) not in marks:
             marks[name] = mark
             notes.searched[name] = searched_logs(call.node.store, name, mark.row)
+            notes.changed_ms[SEARCH + name] = selection.mark.at_ms
     return replace_marks(call, case.number, marks, notes)
 
 

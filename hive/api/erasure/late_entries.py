@@ -4,9 +4,9 @@ For example, acme-2 stores a memory about Bruno behind a partition, and acme-1 t
 When the partition ends, acme-2 confirms every entry of the case, but its own memory remains.
 
 So a search leaves a `SearchMark`. The certificate has a gap while a holder that was absent is
-still away, or if an entry from before the search has arrived since. A case does not keep its term,
-so any such entry counts, and only a repeated request can search it. A complete certificate removes
-the marks, unless a partner's expired node may still return.
+still away, or if an entry from before the search has arrived since, in a log or cut off. A case
+does not keep its term, so any such entry counts, and only a repeated request can search it. A
+complete certificate removes the marks, unless a partner's expired node may still return.
 
 A mark has a short hash of the term, so it stays in the store only if the node has a reason to doubt
 its search. A partition takes some seconds to detect, so the node decides that after `DOUBT_S`. The
@@ -28,12 +28,12 @@ from hive.errors import HiveError
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.reissue import first_signed_ms, is_relocated, origins_of
 from hive.node.concurrency.waiting import until
-from hive.node.erasure.case_notes import MARK, CaseNotes, log_name, marks_key
+from hive.node.erasure.case_notes import MARK, SEARCH, CaseNotes, log_name, marks_key
 from hive.node.monitoring.federation import fleet
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
-from hive.protocol.ports import PutMeta, Row, StoreReader, noted
+from hive.protocol.ports import PutMeta, Row, StoreReader, all_cut_offs, noted
 from hive.protocol.roster.nodes import RosterEntry
 from hive.trust.capability import covers_namespace
 
@@ -102,7 +102,9 @@ def _absent(node: Node, unlinked: Collection[RosterEntry]) -> dict[str, str]:
 
 def _is_fetching(node: Node) -> bool:
     network = node.network
-    return network.is_comparing or bool(network.catch_up()[1] or network.held_push_count())
+    if network.is_comparing or network.is_fetching_cut_offs:
+        return True
+    return bool(network.catch_up()[1] or network.held_push_count())
 
 
 def marks_of(call: Call, case_number: int) -> dict[str, SearchMark]:
@@ -232,11 +234,17 @@ def _has_late_entry(node: Node, case_number: int, prefix: str, mark: SearchMark)
             return False
         return not is_message(delta) and not _copies_kept_entry(node.store, prefix, delta)
 
-    if mark.node == node.own.inception.hex():
+    notes = CaseNotes.load(node.store, case_number)
+    has_searched = mark.node == node.own.inception.hex()
+    # Cut-off entries have no rows, and a standby cannot tell which of them the search saw.
+    since_ms = notes.changed_ms.get(SEARCH + prefix, mark.at_ms) if has_searched else 0
+    if any(is_late(kept.delta) for kept in all_cut_offs(node.store) if kept.cut_at_ms >= since_ms):
+        return True
+    if has_searched:
         return any(map(is_late, _after_row(node.store, Row(mark.row))))
     if not node.standbys.is_member:  # it was restored
         return True
-    searched = CaseNotes.load(node.store, case_number).searched.get(prefix)
+    searched = notes.searched.get(prefix)
     return not searched or any(map(is_late, _after_logs(node.store, prefix, searched)))
 
 

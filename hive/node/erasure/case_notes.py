@@ -13,6 +13,7 @@ from hive.protocol.ports import PutMeta, Row, StoreReader, noted
 
 GAP: Final = "gap/"
 MARK: Final = "mark/"
+SEARCH: Final = "search/"
 LOG_COUNT_MAX: Final = 8_192
 _PAGE_COUNT: Final = 1_024
 
@@ -28,7 +29,10 @@ def marks_key(number: int) -> str:
 @dataclass(slots=True)
 class CaseNotes:
     changed_ms: dict[str, int] = field(default_factory=dict)
-    """When each gap and each search mark was last set or removed, by `GAP` or `MARK` and its id."""
+    """When each gap and each search mark was last set or removed, by `GAP` or `MARK` and its id.
+
+    `SEARCH` and a mark's prefix give the time at which the latest search of it began.
+    """
     searched: dict[str, dict[str, int]] = field(default_factory=dict)
     """By the prefix of a mark: its `searched_logs`."""
     item_count: int = 0

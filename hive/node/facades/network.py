@@ -43,6 +43,11 @@ class Network:
         return bool(self._peer.replication.reconciler.uncompared)
 
     @property
+    def is_fetching_cut_offs(self) -> bool:
+        """True until this node has the cut-off deltas of its organisation that a peer offered."""
+        return self._peer.healing.branches.is_fetching_offered
+
+    @property
     def store_failure_count(self) -> int:
         """The commits that have failed since the start. Each may have dropped a peer's deltas."""
         return self._peer.dispatcher.store_failure_count

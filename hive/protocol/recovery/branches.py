@@ -88,6 +88,8 @@ class _Pass:
     pause_us: int = PAUSE_US
     is_asked: bool = False
     has_news: bool = False
+    is_offered: bool = False
+    """Whether the peer has offered sealed deltas, and no pass has ended without news since."""
 
 
 class BranchFetcher(Component):
@@ -96,6 +98,7 @@ class BranchFetcher(Component):
     frames = (WantBranches, Branches)
     commands = (KeepSealed,)
     has_upkeep = True
+    sees_all_stores = True
 
     def __init__(
         self, core: Core, write_queue: WriteQueue, found: Callable[[Delta, Now], bool]
@@ -116,20 +119,28 @@ class BranchFetcher(Component):
         self._is_wanted = True
         for peer in self.core.connected:
             if self.core.contacts.speaks(peer, self.version):
-                self.connected(peer, now)
+                self._start_pass(peer, now)
 
     def is_busy(self, now: Now) -> bool:
         """Whether more deltas are likely to arrive soon."""
         return bool(self._checks) or any(now.monotonic_us < at for at in self._awaited.values())
 
+    @property
+    def is_fetching_offered(self) -> bool:
+        """Whether a peer has offered sealed deltas that this node may still lack."""
+        return any(x.is_offered and x.pause_us < PAUSE_US_MAX for x in self._passes.values())
+
     # The asker.
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
         if self._is_wanted:
-            self._passes[peer] = _Pass(now.monotonic_us)
-            self.reschedule()
-            self._awaited[peer] = now.monotonic_us + ANSWER_US
-        return []
+            self._start_pass(peer, now)
+        return self._offer()
+
+    def _start_pass(self, peer: PeerId, now: Now) -> None:
+        self._passes[peer] = _Pass(now.monotonic_us)
+        self.reschedule()
+        self._awaited[peer] = now.monotonic_us + ANSWER_US
 
     def disconnected(self, peer: PeerId, now: Now) -> Effects:
         self._passes.pop(peer, None)
@@ -144,7 +155,7 @@ class BranchFetcher(Component):
         return earliest(*[fetch.ask_at_us for fetch in self._passes.values()])
 
     def ticked(self, now: Now) -> Effects:
-        effects = self._offer() if self.core.quotas.cut_off_bytes else []
+        effects = self._offer()
         for peer, each in self._passes.items():
             if each.ask_at_us is not None and each.ask_at_us <= now.monotonic_us:
                 each.pause_us = min(each.pause_us * (2 if each.is_asked else 1), PAUSE_US_MAX)
@@ -155,7 +166,9 @@ class BranchFetcher(Component):
     def _take(self, page: Branches, sender: PeerId, now: Now) -> Effects:
         each = self._passes.get(sender)
         if page == _OFFER and not (each and each.is_asked):
-            self._passes[sender] = _Pass(now.monotonic_us + PAUSE_US)
+            self._passes[sender] = _Pass(now.monotonic_us + PAUSE_US, is_offered=True)
+        elif page == _OFFER and each:  # the pass that is running may be beyond the new deltas
+            each.is_offered = each.has_news = True
         if each is None or not each.is_asked:
             return []
         try:
@@ -175,6 +188,7 @@ class BranchFetcher(Component):
             return effects
         self._awaited.pop(sender, None)
         each.after, each.pause_us = _START, 2 * each.pause_us
+        each.is_offered &= each.has_news
         repeats = (self._is_wanted or each.has_news) and each.pause_us <= PAUSE_US_MAX
         each.ask_at_us, each.has_news = now.monotonic_us + each.pause_us if repeats else None, False
         return effects
@@ -258,7 +272,7 @@ class BranchFetcher(Component):
     def stored(self, token: Token, now: Now) -> Effects:
         if token == self._keeping:  # an expiry, or a forget of another version, may apply to them
             self._write_queue.cut_off.request_sweep()
-        return []
+        return self._offer()
 
     def _is_lacking(self, delta: Delta) -> bool:
         core, header = self.core, delta.header
@@ -307,13 +321,18 @@ class BranchFetcher(Component):
     # A holder.
 
     def _offer(self) -> Effects:
-        """Tells each peer once that more of its organisation's deltas are cut off here."""
+        """Tells each peer once that more of its organisation's deltas are cut off here.
+
+        It does so at once, because the offer must reach a peer before this node's erasure receipts.
+        That peer would otherwise certify an erasure without having searched these deltas.
+        """
         core = self.core
         effects: Effects = []
         may_have_sealed = core.trust.revocation_index or core.policies.last_reset()
-        for peer in core.connected if may_have_sealed else ():
+        sizes = core.reader.cut_off_bytes() if may_have_sealed else {}
+        for peer in core.connected if sizes else ():
             if core.contacts.speaks(peer, self.version):
-                size = core.quotas.cut_off_bytes.get(core.contacts.org_of(peer) or b"", 0)
+                size = sizes.get(core.contacts.org_of(peer) or b"", 0)
                 effects += self.send(peer, _OFFER) if size > self._offered.get(peer, 0) else []
                 self._offered[peer] = size
         return effects

@@ -33,6 +33,32 @@ def test_a_late_entry_stays_a_gap_after_a_restart_and_a_narrower_request(in_worl
 
 
 @pytest.mark.integration
+@pytest.mark.parametrize("wait_s", [0, 30])
+def test_a_cut_off_entry_that_only_another_node_had_is_a_gap(in_world, wait_s):
+    @partial(in_world, names=("acme-1", "acme-2"))
+    async def _(world):
+        await world.call("acme-2", "agent_issue", name="clerk")
+        await world.call("acme-1", "remember", text="Bruno ordered", namespace="acme")
+        await world.settle()
+        world.partition("acme-2")
+        await world.call("acme-2", "remember", text="Bruno paid", namespace="acme", agent="clerk")
+        await world.revoke_agent("acme-2", "clerk")
+        await world.advance(wait_s)
+        first = await world.call("acme-1", "subject_erase", term="Bruno")
+        world.heal()
+        for _ in range(20):  # also while the entry is on its way
+            await world.call("acme-2", "compact")
+            assert await outstanding_of(world, first)
+            await world.advance(0.25)
+        await world.settle()
+        await world.advance(5)
+        assert "not searched: the store, arrived_later" in await outstanding_of(world, first)
+        again, outstanding = await erase_and_certify(world, "acme-1", "Bruno")
+        assert (again["case"], outstanding) == (first["case"], [])
+        assert [world.files_containing(name, "Bruno") for name in world.names] == [[], []]
+
+
+@pytest.mark.integration
 def test_the_hash_of_a_term_leaves_the_store_if_no_doubt_arises(in_world):
     @partial(in_world, names=("acme-1", "acme-2"))
     async def _(world):
