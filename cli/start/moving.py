@@ -210,7 +210,7 @@ def _report_revoked(session: Session, before: Survey, plan: Plan, switch: Switch
     if plan.unknown_revocations:
         session.say(
             "The node that moved first did not know that these were revoked: "
-            f"{_some(plan.unknown_revocations)}. If it issued them again, run `hive revoke` there."
+            f"{_some(plan.unknown_revocations)}. Check that `hive agent list` there says so."
         )
 
 

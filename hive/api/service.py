@@ -104,9 +104,11 @@ class Api:
             if node.address:
                 from hive.api.erasure.late_edits import LateEdits
                 from hive.api.late_writes import LateWrites
+                from hive.api.moved_agents import apply_missed_revocations
 
                 node.nursery.start_soon(LateWrites(node, self.call).run)
                 node.nursery.start_soon(LateEdits(node, node.api_state, self.call).run)
+                node.nursery.start_soon(apply_missed_revocations, node)
         self._shared: SharedState = node.api_state
         self.router: Router | None = None
         if node.pool:

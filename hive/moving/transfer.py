@@ -17,6 +17,7 @@ from hive.api.admin.moving import require_movable, survey_of
 from hive.api.admin.own_entries import OwnEntries, read_own_entries
 from hive.api.admin.revocations import revoke
 from hive.api.calls.call import OPERATOR, Call, SharedState, find_agent
+from hive.api.moved_agents import MovedAgent, save_moved_agents
 from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError
@@ -50,8 +51,10 @@ from hive.node.postponed import Feature
 from hive.node.presentation import views
 from hive.node.projects.former_trees import add_former_trees, former_trees
 from hive.node.reporting.logs import Log
+from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace
 from hive.trust.revocation import COMPROMISED, RETIRED
+from hive.wire.ids import RecordId
 
 AGENT_HOURS: Final = 24
 ORIGINALS_COUNT_MAX: Final = 16_384
@@ -109,6 +112,8 @@ async def transfer(
             switch.fix_destination(plan.into)
             unknown = await carry_revocations(old, new, plan)
             plan.unknown_revocations = unknown if plan.is_following else []
+            if plan.unknown_revocations:  # the issuer's statements do not cover them yet
+                await copier.wait_until_ready(*plan.destinations)
             await _issue_agents(new, plan)
             with shown(len(entries.stored)) as advance:
                 await copier.run(advance)
@@ -123,6 +128,7 @@ async def transfer(
             plan.unsent_count = len(new.outbox.entries)
             kept = [*meta_that_is(old.store, Move.KEPT), copier.erasures.holders_left_behind()]
             kept += await grant_succession(old)
+            kept += _moved_agents(old, plan, agents)
             if trees := former_trees(old.store):
                 kept.append(add_former_trees(new.store, map(plan.namespace, trees)))
             await trio.to_thread.run_sync(new.store.apply, kept)
@@ -291,6 +297,19 @@ async def _issue_agents(new: Node, plan: Plan) -> None:
         made = new.agents.signed(each["name"]) if is_ended else None
         if made and not new.records.is_revoked(made.id):
             await revoke(new, made.record.inception.hex(), COMPROMISED, is_dry_run=False)
+
+
+def _moved_agents(old: Node, plan: Plan, agents: Mapping[str, str]) -> list[PutMeta]:
+    """The write that lets the first node apply the revocations that its followers bring."""
+    if plan.is_following or plan.offer.is_standby:
+        return []
+    moved = {
+        each["inception"]: MovedAgent(chain.generation, agents[each["inception"]])
+        for each in plan.survey["agents"]
+        if each["inception"] in agents
+        if (chain := old.trust.chain_of(RecordId(bytes.fromhex(each["record"]))))
+    }
+    return [save_moved_agents(moved)]
 
 
 async def _copy_tokens(old: Path, new: Path, agents: Mapping[str, str], plan: Plan) -> None:

@@ -7,6 +7,7 @@ from jwt.algorithms import ECAlgorithm
 from hive.errors import HiveError, NotPermitted, StateError
 from hive.moving import transfer
 from tests.moving.helpers import BELL, follow, move_first_node
+from tests.support.node.shared_agents_world import token_of
 
 
 def test_a_revoked_workload_stays_out_when_its_rule_is_added_again(run):
@@ -87,3 +88,32 @@ def test_a_revoked_node_that_follows_brings_neither_its_tokens_nor_its_later_wri
         world.machines["bell-2"].home.revoked_writes.unlink()
         assert await is_certified()
         assert world.files_containing("bell-2", "by the thief") == []
+
+
+@pytest.mark.parametrize("is_default", [False, True])
+def test_a_follower_ends_an_agent_whose_revocation_the_first_node_missed(run, is_default):
+    @run
+    async def scenario(world):
+        """The writer bell-2 moves first, and the issuer follows it."""
+        default = world.node("bell-2").settings.agent
+        agent = default if is_default else "clerk"
+        tokens = {}
+        for name in ("clerk", "scribe"):
+            await world.call("bell-2", "agent_issue", name=name)
+        for name in ("clerk", "scribe", default):
+            tokens[name] = await token_of(world, "bell-2", name)
+        await world.call("bell-2", "remember", text="kept", agent=agent, durability="quorum:2")
+        revoked = world.node("bell-2").agents.find(agent).hex()
+        await world.settle()
+        await world.stop("bell-2")
+        await world.revoke_agent("bell-2", revoked)
+        world.swap_names(*BELL)
+        await move_first_node(world)
+        await world.call("bell-1", "list", bearer=tokens[agent])
+        await follow(world)
+        await world.advance(15)
+        with pytest.raises(HiveError, match="revoked"):
+            await world.call("bell-1", "list", bearer=tokens.pop(agent))
+        for token in tokens.values():
+            assert (await world.call("bell-1", "list", bearer=token))["memories"]
+        await world.call("bell-1", "remember", text="the default agent still writes")

@@ -342,6 +342,15 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("successions/*",),
     ),
+    Item(
+        "The identities that agents had before a move",
+        Scope.OWN,
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.REBUILT,
+        Erasure.NO_TEXT,
+        meta=("moved-agents",),
+    ),
     # Files.
     Item(
         "The store's files, which hold all of the above",
