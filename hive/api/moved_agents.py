@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 import trio
 
-from hive.api.admin.revocations import revoke
+from hive.api.late_writes import CallOperation
 from hive.errors import HiveError
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.node import Node
@@ -45,13 +45,13 @@ def _parsed(encoded: bytes) -> dict[str, MovedAgent]:
     return {old: MovedAgent(*fields) for old, fields in json.loads(encoded).items()}
 
 
-async def apply_missed_revocations(node: Node) -> None:
+async def apply_missed_revocations(node: Node, call: CallOperation) -> None:
     """Runs until it is cancelled. On a node that no move has made, it returns at once."""
     failures = Failures()
     while node.store.meta(MOVED_AGENTS_META):
         root = node.trust.revocation_root()
         try:
-            await _end_revoked_agents(node)
+            await _end_revoked_agents(node, call)
         except HiveError as error:
             node.log.write("warning", "moved_agent_not_revoked", reason=str(error), hint=error.hint)
             await failures.pause(RETRIES)
@@ -61,7 +61,7 @@ async def apply_missed_revocations(node: Node) -> None:
             await node.driver.followers.committed.wait()
 
 
-async def _end_revoked_agents(node: Node) -> None:
+async def _end_revoked_agents(node: Node, call: CallOperation) -> None:
     agents = noted(node.store, MOVED_AGENTS_META, _parsed) or {}
     for signed in filter(None, map(node.trust.signed, node.trust.revocation_ids())):
         revocation = signed.record
@@ -69,7 +69,7 @@ async def _end_revoked_agents(node: Node) -> None:
             continue
         agent = agents.get(revocation.subject.hex())
         if agent and _applies(node, revocation, agent):
-            await _end(node, agent.inception)
+            await _end(node, call, agent.inception)
             del agents[revocation.subject.hex()]
             await trio.to_thread.run_sync(node.store.apply, [save_moved_agents(agents)])
 
@@ -84,10 +84,10 @@ def _applies(node: Node, revocation: RevocationRecord, agent: MovedAgent) -> boo
     return revocation.reason == RETIRED or revocation.generation >= agent.old_generation
 
 
-async def _end(node: Node, inception: str) -> None:
+async def _end(node: Node, call: CallOperation, inception: str) -> None:
     if node.agents.find(node.settings.agent) == bytes.fromhex(inception):
         await node.postponed.finish(Feature.TOKENS)
         await node.tokens.revoke([token["sha256"] for token in node.tokens.all(inception)])
     elif not node.trust.is_ever_revoked(node.own.org, bytes.fromhex(inception)):
-        await revoke(node, inception, COMPROMISED, is_dry_run=False)
+        await call("revoke", {"name": inception, "reason": COMPROMISED})
     node.log.write("info", "moved_agent_revoked", agent=inception)

@@ -108,7 +108,7 @@ class Api:
 
                 node.nursery.start_soon(LateWrites(node, self.call).run)
                 node.nursery.start_soon(LateEdits(node, node.api_state, self.call).run)
-                node.nursery.start_soon(apply_missed_revocations, node)
+                node.nursery.start_soon(apply_missed_revocations, node, self.call)
         self._shared: SharedState = node.api_state
         self.router: Router | None = None
         if node.pool:
