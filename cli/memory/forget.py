@@ -148,7 +148,14 @@ def _forget_matching(
 def _joined(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
     """The results of two calls, as if a single call had done both."""
     joined = earlier | later
-    for name in ("targets", "forgets", "pending_writes", "durability", "copies_denied"):
+    for name in (
+        "targets",
+        "forgets",
+        "pending_writes",
+        "durability",
+        "copies_denied",
+        "own_copies",
+    ):
         if name in joined:
             joined[name] = [*earlier.get(name, ()), *later.get(name, ())]
     if "withdrawn" in joined:

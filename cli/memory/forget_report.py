@@ -56,8 +56,15 @@ def report(calls: ForgetCalls, done: dict[str, Any]) -> None:
 
 def _lines(calls: ForgetCalls, done: dict[str, Any]) -> list[str]:
     lines = [_summary(done), *_listed(done["targets"], calls.texts)]
-    if done["targets"] and not done["dry_run"]:
-        lines.append(_about_other_nodes(calls, done["targets"]))
+    own_copies = set(done.get("own_copies", ()))
+    logged = [target for target in done["targets"] if target["id"] not in own_copies]
+    if logged and not done["dry_run"]:
+        lines.append(_about_other_nodes(calls, logged))
+    if own_copies:
+        lines.append(
+            f"For {counted(len(own_copies), 'entry', 'entries')}, only your organisation's nodes "
+            "erase their copies: it, or the namespace's last owner, has left the federation."
+        )
     if pending := done.get("pending_writes"):
         lines.append(f"Pending writes ({len(pending):,}):")
         lines += _first([f"  {id[:16]}" for id in pending])

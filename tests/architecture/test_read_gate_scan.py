@@ -62,6 +62,7 @@ EXEMPTIONS = {
         "hive/protocol/reconciliation/parcel.py",
     ],
     "It selects what to erase, which must include hidden text. Reports go through `render`.": [
+        "hive/node/erasure/matching.py",
         "hive/node/erasure/split_items.py",
     ],
     "It composes a write from a version that the life cycle calls current, so it is not hidden.": [

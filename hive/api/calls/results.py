@@ -316,6 +316,9 @@ class Forgotten(Acknowledged):
     memory: NotRequired[Annotated[Memory, "What the key held, for a forget by key."]]
     left: NotRequired[Annotated[list[SubjectEntry], "Up to 100 related entries that remain."]]
     copies: NotRequired[Annotated[list[Entry], "Other memories with an equal or similar text."]]
+    own_copies: NotRequired[
+        Annotated[list[str], "Targets that only this organisation erases, after an exit."]
+    ]
     copies_denied: NotRequired[Annotated[list[str], "The `copies` that the agent may not forget."]]
     pending_writes: NotRequired[
         Annotated[list[str], "Actions that it names, to erase their drafts."]

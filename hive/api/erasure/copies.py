@@ -31,24 +31,11 @@ async def with_copies(call: Call, targets: Sequence[Held]) -> list[Held]:
     copy, because that would survive.
     """
     found = {held.delta.id: held for held in targets}
-    unreached: set[str] = set()
     for copies in await all_copies(call, targets):
         for held in copies.deltas.values():
             namespace = held.delta.header.namespace
-            if call.node.access.exit_refusal(namespace):
-                unreached.add(namespace)
-                if not call.node.relocator.covers(namespace):
-                    found.pop(held.delta.id, None)
-                    continue
             if held.delta.body and call.may_read(namespace) and _may_forget(call, held):
                 found.setdefault(held.delta.id, held)
-    namespaces = {held.delta.header.namespace for held in targets}
-    unreached.update(filter(call.node.access.exit_refusal, namespaces))
-    call.warnings += [
-        f"a copy stays in {namespace}, because your organisation is no longer in that federation; "
-        "`hive init --move` leaves it out of your new home"
-        for namespace in sorted(unreached)
-    ]
     for held in found.values():
         has_former_copy(call, held)
     return list(found.values())
@@ -74,6 +61,11 @@ def has_former_copy(call: Call, held: Held) -> bool:
         if warning not in call.warnings:
             call.warnings.append(warning)
     return bool(stored)
+
+
+def takes_forgets(call: Call, namespace: str) -> bool:
+    """False for a former member's shared namespace, unless `write_forget` queues them there."""
+    return not call.node.access.exit_refusal(namespace) or call.node.relocator.covers(namespace)
 
 
 async def write_forget(call: Call, namespace: str, draft: Draft) -> Sequence[DeltaId]:

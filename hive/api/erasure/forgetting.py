@@ -43,6 +43,7 @@ from hive.api.cut_off.lookup import (
 from hive.api.erasure.backlog import index_backlog
 from hive.api.erasure.copies import (
     left_behind,
+    takes_forgets,
     was_copied_without_link,
     with_copies,
     without_uncopied,
@@ -57,6 +58,7 @@ from hive.api.erasure.filtering import (
 )
 from hive.api.erasure.former_names import require_nothing_left
 from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
+from hive.api.erasure.ownerless import ownerless_versions
 from hive.api.erasure.passages import record_passages
 from hive.api.erasure.pending import as_target, own_open_writes, require_droppable, with_drafts
 from hive.api.erasure.rights import forgettable, require_task_may_forget
@@ -109,6 +111,8 @@ class _Plan:
     """Namespaces and keys whose pending puts go too, beside those of the targets."""
     withdrawn: set[DeltaId] = field(default_factory=set)
     """The targets whose copies in other namespaces stay."""
+    ownerless: list[Held] = field(default_factory=list)
+    """Further targets, which only the operator may erase, and which the agent may not read."""
     on_conflict: OnConflict = OnConflict.DEFAULT
     removal: AbstractAsyncContextManager[None] = field(default_factory=nullcontext)
     """Removes a coordinated key. Enter it after every check, and write the forgets inside it."""
@@ -157,7 +161,12 @@ async def _forget_ids(
     for action in plan.pending_writes:
         require_droppable(call, action)
     stored = dict.fromkeys(id for id in ids if id not in writes)
-    named = [await _find(call, id) for id in stored]
+    named = []
+    for id in stored:
+        if ownerless := await ownerless_versions(call, id):
+            plan.ownerless += ownerless
+        else:
+            named.append(await _find(call, id))
     for name in dict.fromkeys(held.delta.header.namespace for held in named):
         await call.node.writes.wait_for_log(call.agent, name)
     await index_backlog(call, targets=named)
@@ -428,6 +437,10 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     new = [each for each in targets if not (each.delta.id in queued or each.delta.id in earlier)]
     withdrawn = [held for held in new if held.delta.id in plan.withdrawn]
     erased = [held for held in new if held.delta.id not in plan.withdrawn]
+    abandoned = [held for held in erased if node.access.exit_refusal(held.delta.header.namespace)]
+    erased = [held for held in erased if takes_forgets(call, held.delta.header.namespace)]
+    ownerless = list({held.delta.id: held for held in plan.ownerless}.values())
+    abandoned += ownerless
     drafts = [(name, ending(draft)) for name, draft in forgetting([*erased, *writes], reason)]
     if withdrawn:
         drafts += forgetting(withdrawn, f"{WITHDRAWN}: {reason}" if reason else WITHDRAWN)
@@ -439,6 +452,9 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
         if (id := held.delta.id) in queued:
             call.disclose(held.delta.header.namespace, [id])
             shown["text"] = shown["text"] if id in call.memories.writes else ""
+    entries += [
+        entry(call, replace(held, delta=replace(held.delta, body=b""))) for held in ownerless
+    ]
     left = await plan.left.report([*targets, *writes])
     done = Forgotten(dry_run=dry_run, targets=entries, forgets=[], left=left)
     copies, denied = await plan.left.report_copies(not_withdrawn, gone)
@@ -448,6 +464,8 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
         done["copies_denied"] = denied
     if writes:
         done["pending_writes"] = [each.delta.id.hex() for each in writes]
+    if abandoned:
+        done["own_copies"] = [held.delta.id.hex() for held in abandoned]
     if dry_run:
         await call.check_dry_run(drafts)
         return done
@@ -457,6 +475,8 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     async with plan.removal:
         done["forgets"], awaiting_approval = await _write(call, drafts, plan.on_conflict)
         await node.outbox.discard(queued)
+        if abandoned:
+            await node.kinds.abandoned.erase(abandoned)
         if awaiting_approval:
             raise awaiting_approval
     waiting = {id.hex() for x in call.queued.values() for id in getattr(x.body, "targets", ())}

@@ -21,8 +21,8 @@ from hive.api.erasure.scope_gaps import Cause, Gap
 from hive.errors import HiveError
 from hive.memory.erasure.terms import Term
 from hive.node.concurrency import turns
-from hive.node.erasure.outbox_search import PASS_WAIT_S, OutboxQuery, OutboxReport
 from hive.node.monitoring.topology import state_of
+from hive.node.outbox.search import PASS_WAIT_S, OutboxQuery, OutboxReport
 from hive.node.presentation.labels import listed_names
 from hive.node.standbys.channel import Session
 from hive.protocol.roster.members import Member
@@ -78,7 +78,7 @@ async def outbox_gaps(call: Call, case: Case, awaited: Container[str], wait_s: i
     reports = await _ask_all(call, asked, check, wait_s + PASS_WAIT_S)
     own = node.roster.find(node.own.inception)
     if own and not is_confirmed(node.own.inception):  # another standby ran the search
-        ask_here = partial(node.storage.outbox_search.report, region=node.own.region)
+        ask_here = partial(node.outbox_search.report, region=node.own.region)
         reports[own.member] = await check(own.member, ask_here)
     clear = [member for member, report in reports.items() if report == _CLEAR]
     await add_tags(call, case, [_tag(case, member.node) for member in clear])
@@ -107,8 +107,7 @@ def _other_nodes(call: Call) -> list[Member]:
 
 def _is_live(call: Call, member: Member) -> bool:
     peer = peer_id(member.node, member.org)
-    state = state_of(call.node, peer)
-    return state == "alive" or (state == "contact" and call.node.network.is_connected(peer))
+    return call.node.network.is_connected(peer) or state_of(call.node, peer) == "alive"
 
 
 async def _ask_all(

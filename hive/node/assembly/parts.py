@@ -40,6 +40,7 @@ from hive.node.issuer.seal_replication import secure_copy
 from hive.node.listener import NetworkServices
 from hive.node.memories.lives import Lives
 from hive.node.outbox.queue import Outbox
+from hive.node.outbox.search import OutboxSearch
 from hive.node.outbox.sender import OutboxSender
 from hive.node.pool.service import Pool
 from hive.node.postponed import PostponedSteps
@@ -124,6 +125,7 @@ class NodeParts:
     key_order: KeyOrder
     lives: Lives
     outbox: Outbox
+    outbox_search: OutboxSearch
     held_review: HeldReview
     projects: Projects
     deliveries: Deliveries

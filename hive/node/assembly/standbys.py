@@ -7,8 +7,8 @@ from functools import partial
 
 from hive.node import clocks
 from hive.node.assembly.parts import NodeParts
-from hive.node.erasure.outbox_search import OutboxSearch
 from hive.node.identity.records import REVOCATIONS_KEPT
+from hive.node.outbox.search import OutboxQuery, OutboxSearch
 from hive.node.standbys.agents.identities import SharedAgents, SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds
 from hive.node.standbys.agents.reports import AgentReports
@@ -100,6 +100,8 @@ def build_kinds(node: NodeParts) -> None:
         node.identity.org_requests.ledger,
         node.workloads.rules,
     )
-    node.storage.outbox_search = OutboxSearch(
-        node.facades, node.outbox, node.storage.eraser, node.standbys.channel
+    search = OutboxSearch(node.facades, node.outbox, node.storage.eraser)
+    node.outbox_search = search
+    node.standbys.channel.handlers[OutboxQuery.LABEL] = lambda session, untrusted: search.report(
+        OutboxQuery.from_body_untrusted(untrusted), session.peer.region
     )

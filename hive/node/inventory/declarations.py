@@ -305,6 +305,15 @@ INVENTORY: Final = (
         ),
     ),
     Item(
+        "The ids of the copies that were erased after an exit",
+        Scope.DERIVED,
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.REBUILT,
+        Erasure.NO_TEXT,
+        meta=("erased-copy/*",),
+    ),
+    Item(
         "Partners' last contact, and the writes that they have confirmed",
         Scope.DERIVED,
         Backup.COPIED,

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from hive.protocol.ports import StoreReader
 from hive.store.import_log import Block
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import RecordId
 
 KEY_BYTES_MAX: Final = 512
@@ -54,6 +55,10 @@ class Kind(ABC):
         ending, such as a revocation, is a value that wins. A row that is not taken is offered again
         at each comparison.
         """
+
+    def admits(self, peer: Chain, row: Row) -> bool:
+        """Whether this peer may add the row. `merge` gets no other rows."""
+        return True
 
     def saved_rows(self, saved: SavedNode) -> Iterable[Row]:
         """The rows of a lost node, without their `namespaces`. Only a history has any."""

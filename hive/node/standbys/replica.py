@@ -194,6 +194,7 @@ class Replica:
             return False
         rows = [Row(*fields) for fields in page.rows]
         rows = [row for row in rows if self._may_exchange(peer, row.namespaces)]
+        rows = [row for row in rows if kind.admits(peer, row)]
         async with self._merging[kind.name]:
             try:
                 await admit_all(self._admit, page.records)

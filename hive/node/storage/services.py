@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from hive.node.erasure.eraser import Eraser
 from hive.node.erasure.handovers import HandoverErasure
-from hive.node.erasure.outbox_search import OutboxSearch
 from hive.node.memories.recall import Recaller
 from hive.node.runtime.embedding import Embedding
 from hive.node.runtime.followers.vectoriser import Vectoriser
@@ -31,7 +30,6 @@ class StorageServices:
     scrubber: Scrubber
     eraser: Eraser
     handovers: HandoverErasure
-    outbox_search: OutboxSearch
     embedding: Embedding
     vectoriser: Vectoriser
     recaller: Recaller

@@ -158,8 +158,7 @@ class MemorySteps:
         result = await host.call("forget", ids=[id])
         self._model.forget(self._model.replicas[step.node], memory)
         if step.org in self._model.former_members:
-            warnings = result.get("warnings", ())
-            memory.keeps_shared_copy = any("a copy stays" in warning for warning in warnings)
+            memory.keeps_shared_copy = bool(result.get("own_copies"))
         is_queued = any(part.get("queued") for part in (result, *result.get("forgets", ())))
         if "proof" in step.options and not (is_queued or step.org in self._model.former_members):
             await self._machines.run_erasure_passes()

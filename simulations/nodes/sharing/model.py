@@ -42,7 +42,7 @@ class Memory:
     may_be_forgotten: bool = False
     """A forget was made. `Knowledge.is_forgotten` says which machines must have it."""
     keeps_shared_copy: bool = False
-    """It was forgotten after an exit, with a warning that its shared copy stays."""
+    """It was forgotten after an exit, so the former partners keep their copies."""
     updated_in: dict[str, str] = field(default_factory=dict)
     """The namespace in which each update was made."""
 

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from hive.node.erasure.outbox_search import OutboxQuery
+from hive.node.outbox.search import OutboxQuery
 from tests.api.erasure.helpers import erase_and_certify
 
 pytestmark = pytest.mark.integration
@@ -25,6 +25,7 @@ async def leave_in_outbox(world, text):
     await put("acme-1", "remember", text="A new customer")
     world.heal()
     await world.settle()
+    await world.advance(20)  # until acme-1 no longer counts acme-2 as dead
     assert world.node("acme-2").outbox.entries
 
 

@@ -118,7 +118,9 @@ def test_a_forget_after_an_expulsion_holds_for_hosts_and_for_a_move(team):
         await ann.call("org_expel", name="bell", wait_s=1)
         await world.advance(40)
         for id in (code, note, late):
-            assert "a copy stays" in str((await bob.call("forget", ids=[id]))["warnings"])
+            assert (await bob.call("forget", ids=[id]))["own_copies"]
+        await bob.call("compact")
+        assert not world.files_containing(bob.node, "only in the shared namespace")
         assert await bob.seen() == ["kept"]
         await world.advance(5)
         assert await bob.seen() == ["kept"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hive.node.orgs.ledger import RequestLedger
+from hive.node.standbys.kinds.abandoned import AbandonedCopies
 from hive.node.standbys.kinds.base import SharingNode
 from hive.node.standbys.kinds.captures import CaptureMarks, Captures
 from hive.node.standbys.kinds.cases import SubjectCases
@@ -50,5 +51,7 @@ class SharedKinds:
             node.standbys.add(kind)
         self.erasures = ErasedPassages(node)
         node.standbys.digests.add(self.erasures)
+        self.abandoned = AbandonedCopies(node)
+        node.standbys.digests.add(self.abandoned)
         self.node_rules = NodeRules(node)
         node.standbys.digests.add(self.node_rules)

@@ -14,6 +14,7 @@ from hive.errors import MalformedFrame
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
 from hive.node.credentials.tokens import TokenTable
+from hive.node.facades.all import Facades
 from hive.node.facades.network import Network
 from hive.node.home import Home
 from hive.node.postponed import PostponedSteps
@@ -32,6 +33,7 @@ class SharingNode(Protocol):
 
     access: AccessPolicy
     editing: trio.Lock
+    facades: Facades
     home: Home
     network: Network
     own: OwnNode

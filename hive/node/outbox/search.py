@@ -20,7 +20,6 @@ from hive.node.erasure.eraser import Eraser
 from hive.node.erasure.matching import Matcher
 from hive.node.facades.all import Facades
 from hive.node.outbox.queue import Outbox
-from hive.node.standbys.channel import Channel, Session
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.policy.queued_writes import Queued
 from hive.trust.capability import covers_namespace
@@ -59,15 +58,11 @@ class _Search(NamedTuple):
 
 
 class OutboxSearch:
-    def __init__(self, facades: Facades, outbox: Outbox, eraser: Eraser, channel: Channel) -> None:
+    def __init__(self, facades: Facades, outbox: Outbox, eraser: Eraser) -> None:
         self._facades = facades
         self._outbox = outbox
         self._eraser = eraser
         self._searches: BoundedMap[bytes, _Search] = BoundedMap(CASE_COUNT_MAX)
-        channel.handlers[OutboxQuery.LABEL] = self._answer
-
-    async def _answer(self, session: Session, untrusted: bytes) -> OutboxReport:
-        return await self.report(OutboxQuery.from_body_untrusted(untrusted), session.peer.region)
 
     async def report(self, query: OutboxQuery, region: str) -> OutboxReport:
         """It leaves out the namespaces that may not be in the asking node's region."""
