@@ -84,7 +84,8 @@ def export(
         raise click.UsageError("specify ids or --namespace, or else --lineage")
     with session.client() as client:
         if lineage:
-            parts = iter([client.call("lineage_bundle", id=lineage)])
+            bundle = client.call("lineage_bundle", id=lineage)
+            parts = iter([{"next": "", "below": [], "damaged": 0, **bundle}])
         else:
             parts = _parts(client, list(ids), namespace, children)
         first = next(parts)
