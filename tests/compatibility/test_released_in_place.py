@@ -62,6 +62,6 @@ def test_a_used_machine_joins_and_its_memories_stay_private(folder):
         invite = ann.call("invite", name="desk", standby=True)["invite"]
     hive(f"join {invite} --move --yes --listen {free_addresses(1)[0]} --home {desk}")
     assert {"Unshared", "bob wrote this in shop at the end"} <= set(seen(folder, "desk"))
-    (moved,) = hive(f"list --namespace {SHARED}.private --home {desk}")["memories"]
-    assert moved["text"] == "Unshared"
+    listed = hive(f"list --namespace {SHARED}.private --home {desk}")["memories"]
+    assert [x["text"] for x in listed if x["namespace"] == f"{SHARED}.private"] == ["Unshared"]
     assert "Unshared" not in texts(folder / "bob").values()

@@ -82,7 +82,7 @@ class TestStoredStates:
     def test_an_export_has_only_the_values(self, nodes):
         a, _, bell = nodes
         assert value(bell, "inherited", SHARED) == "latest"
-        lines = export_lines(a, namespace=SHARED["namespace"]).lines
+        lines = export_lines(a, namespace=SHARED["namespace"], children=False).lines
         assert [json.loads(each)["text"] for each in lines] == ["latest", "current"]
         bell.forget([bell.get(key="inherited", **SHARED)["id"]])
         eventually(lambda: value(a, "inherited", SHARED) != "latest")

@@ -44,17 +44,17 @@ def test_a_restore_after_the_retirement_keeps_audited_writes(tmp_path, postgres_
         nodes.stop("lost")
         nodes.start("first")
         hive("revoke lost --reason retired --yes --wait 1 --home first")
-        add("new")
+        add("fresh")
 
         replace_in_database(b"40 lots", b"90 lots")
-        assert "1 of the 4 entries" in Laptop(tmp_path / "new").type("postgres", "restore").stderr
+        assert "1 of the 4 entries" in Laptop(tmp_path / "fresh").type("postgres", "restore").stderr
         replace_in_database(b"90 lots", b"40 lots")
-        restored = hive("postgres restore --home new")
+        restored = hive("postgres restore --home fresh")
         assert (restored["cut_off"], restored["discarded"]) == (4, 0)
         assert "hive cut-off restore --all" in str(restored["warnings"])
-        hive("cut-off restore --all --home new")
+        hive("cut-off restore --all --home fresh")
         eventually(lambda: len(hive("list --home first")["memories"]) == 2)
-        assert hive(f"get {sold} --home new")["text"] == "Sold 40 lots"
+        assert hive(f"get {sold} --home fresh")["text"] == "Sold 40 lots"
 
 
 def test_retire_takes_the_writes_in_postgres_once_it_is_confirmed(

@@ -207,7 +207,8 @@ def test_keys_keep_their_values_when_coordination_is_turned_on_and_off(coordinat
         last = await call("acme-2", "remember", text="0")
         for number, lines in enumerate(("coordinated = true", "", "coordinated = true"), 1):
             await set_policy(world, lines)
-            last = await call("acme-1", "remember", text=f"{number}", if_version=last["id"])
+            condition = {"if_version": last["id"], "check_locally": not lines}
+            last = await call("acme-1", "remember", text=f"{number}", **condition)
         await world.crash("acme-2")  # of two holders, the one that reaches the voters continues
         await call("acme-1", "remember", text="alone", if_version=last["id"])
 

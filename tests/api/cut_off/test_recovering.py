@@ -8,6 +8,7 @@ import trio
 from hive.errors import Refused
 from hive.node.identity.rebuild import Rebuilder
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
+from hive.node.migrations import migrate_for_repair
 from simulations.nodes import homes
 from tests.api.cut_off.helpers import (
     PAIR,
@@ -149,6 +150,7 @@ def test_an_interrupted_resume_is_finished_by_hand_in_either_order(in_world, ord
 async def rebuild(machine, peer):
     """What `hive repair --peer` does before it starts the node."""
     with machine.command():
+        migrate_for_repair(machine.home)
         rebuilder = Rebuilder(machine.home, machine.home.open_keyring(None), [peer.listen])
         await trio.to_thread.run_sync(rebuilder.rebuild)
 
