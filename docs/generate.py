@@ -73,7 +73,7 @@ Results go to stdout; progress and errors go to stderr. If no node is running, c
 the store open it themselves. The options below are common to the commands, except that those that
 use no home have no `--home`. Where a section links to another page, `hive COMMAND --help` also
 summarises that page. `--dry-run` exits as the real call would, unless only the confirmation is
-missing."""
+missing. `hive repair --dry-run` fails for any damage."""
 
 SHARED_OPTIONS_INTRODUCTION = """\
 These options are described once. A command's section names those that it takes, and
@@ -254,7 +254,7 @@ ARGUMENT_GROUPS = {
     "Namespace selection": ("list", "prefix namespace scope_id"),
     "Filters": (
         "list",
-        "org author tags kinds source where key_prefix since until on valid_at",
+        "org author tags kinds source source_paths where key_prefix since until on valid_at",
     ),
     "Search arguments": ("search", "count budget_tokens fold strong_only exclude_disputed"),
     "Memory fields": (

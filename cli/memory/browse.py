@@ -30,6 +30,7 @@ from .options import (
     shown,
     viewing_agent,
     where_options,
+    with_source_paths,
 )
 from .reach import check_reach, reach_option, reach_options, say_reach
 from .watch import event_line
@@ -46,7 +47,7 @@ SUMMARY_WIDTH: Final = 60
 @history_options
 def list_(session: Session, **options: Any) -> None:
     """List memories, most recently written first."""
-    page = session.call("list", **given(options))
+    page = session.call("list", **with_source_paths(given(options)))
     rows = [
         (
             each["id"][:12],

@@ -17,8 +17,15 @@ from ..common.session import Session
 from ..common.times import moment
 from .forget_calls import ForgetCalls
 from .forget_report import other_warnings, report
-from .forget_sources import paths_of, report_near_sources
-from .options import acting_agent, check_locally_option, filter_options, given, queue_option
+from .forget_sources import report_near_sources
+from .options import (
+    acting_agent,
+    check_locally_option,
+    filter_options,
+    given,
+    queue_option,
+    with_source_paths,
+)
 
 UNCONFIRMED = {
     "pending": "forgotten, but still in its files",
@@ -70,7 +77,6 @@ def forget(
 
     Give IDS, --key or filters. Every version of each memory is forgotten. --scope-id without
     another filter also takes that scope's links and entities. Other filters take them with --links.
-    --source also takes the name, file or folder that was given to `hive import`.
     With --yes, a forget by filter runs until nothing matches. Other memories with the same text
     are named, with a command that erases them.
 
@@ -134,15 +140,7 @@ def forget(
 def _forget_matching(
     call: ForgetCalls, filters: dict[str, Any], *, dry_run: bool = False
 ) -> dict[str, Any]:
-    """Only this process knows the working folder, so it also asks for a source as a path."""
-    done = call("forget_matching", dry_run=dry_run, **filters)
-    for path in paths_of(filters["source"]) if "source" in filters else ():
-        found = call("forget_matching", dry_run=dry_run, **(filters | {"source": path}))
-        known = set(_ids_in(done))
-        found["targets"] = [target for target in found["targets"] if target["id"] not in known]
-        largest = {name: max(done[name], found[name]) for name in ("more", "skipped")}
-        done = _joined(done, found) | largest
-    return done
+    return call("forget_matching", dry_run=dry_run, **with_source_paths(filters))
 
 
 def _joined(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:

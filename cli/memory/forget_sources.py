@@ -1,4 +1,4 @@
-"""What `hive forget --source` can mean, and which sources are near a name that matches nothing."""
+"""Names the sources that are near a `hive forget --source` that matches nothing."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Final
 
 from hive.errors import HiveError, NotFound
 
-from ..common.inputs import SOURCE_BYTES_MAX
 from ..common.output import plain
 from ..common.session import Session
+from .options import paths_of
 
 if TYPE_CHECKING:
-    from hive.api.erasure.imported import SourceHistory
+    from hive.api.memories.imported import SourceHistory
     from hive.client.client import Client
 
 SIMILARITY_MIN: Final = 0.8
@@ -29,24 +29,12 @@ READ_COUNT_MAX: Final = 1_000
 """So many memories are read for the names of their sources."""
 
 
-def paths_of(source: str) -> list[str]:
-    """The absolute paths that a source may stand for: with its links kept, and resolved."""
-    from hive.importers.model import typed_path
-
-    try:
-        typed = typed_path(Path(os.path.expanduser(source)))
-    except OSError:  # the working folder was deleted
-        return []
-    paths = dict.fromkeys((typed, os.path.realpath(typed)))
-    return [x for x in paths if x != source and x.isprintable() and len(x) <= SOURCE_BYTES_MAX]
-
-
 def report_near_sources(session: Session, source: str, agent: str | None, *, dry_run: bool) -> None:
     """Raises `NotFound` if an imported source is near, and otherwise names near `source` fields.
 
     A source that was imported is no mistake, so repeating its forget succeeds.
     """
-    from hive.api.erasure.imported import SourceHistory
+    from hive.api.memories.imported import SourceHistory
 
     history = SourceHistory(session.home, [""])
     if any(next(history.claims(form), None) for form in (source, *paths_of(source))):

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
 from typing import Any, Final, TypeVar
 
 import click
 
-from ..common.inputs import MOMENT, TIME, Duration, Seconds
+from ..common.inputs import MOMENT, SOURCE_BYTES_MAX, TIME, Duration, Seconds
 from ..common.output import line, plain, quoted, unbroken, whose
 from ..common.times import moment
 
@@ -91,7 +93,7 @@ filter_options = _combined(
     click.option("--author", help="Only memories of agents with this name or hex inception."),
     click.option("-t", "--tag", "tags", multiple=True, help="Require this tag (repeatable)."),
     click.option("--kind", "kinds", multiple=True, help="Only this kind (repeat for any of them)."),
-    click.option("--source", help="Only memories from this source."),
+    click.option("--source", help="Only from this source, or an import's name or path."),
     where_options,
     click.option("--since", type=TIME, help="Created from this time: ISO 8601, yesterday or 2h."),
     click.option("--until", type=TIME, help="Created at or before this time."),
@@ -157,6 +159,24 @@ def given(options: Mapping[str, Any]) -> dict[str, Any]:
         for name, value in options.items()
         if value is not None and (value is not False or name == "queue") and value != ()
     }
+
+
+def with_source_paths(filters: dict[str, Any]) -> dict[str, Any]:
+    """Only this process knows the working folder, so it adds the paths that `--source` can mean."""
+    paths = paths_of(filters["source"]) if filters.get("source") else []
+    return filters | {"source_paths": paths} if paths else filters
+
+
+def paths_of(source: str) -> list[str]:
+    """The absolute paths that a source may stand for: with its links kept, and resolved."""
+    from hive.importers.model import typed_path
+
+    try:
+        typed = typed_path(Path(os.path.expanduser(source)))
+    except OSError:  # the working folder was deleted
+        return []
+    paths = dict.fromkeys((typed, os.path.realpath(typed)))
+    return [x for x in paths if x != source and x.isprintable() and len(x) <= SOURCE_BYTES_MAX]
 
 
 def shown(hit: Mapping[str, Any]) -> str:

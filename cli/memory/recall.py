@@ -19,6 +19,7 @@ from .options import (
     history_options,
     offset_option,
     shown,
+    with_source_paths,
 )
 from .reach import check_reach, reach_options, say_reach
 
@@ -92,7 +93,7 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
         options["fold"] = False
     notice = _SLOW_REMOTE if options.get("reach") == "federation" else _SLOW
     with session.client() as client, session.explained(notice):
-        found = client.call(operation, text=text, **options)
+        found = client.call(operation, text=text, **with_source_paths(options))
     session.warn(found)
     hits = found["hits"]
     links = []

@@ -184,9 +184,6 @@ class ImportLog:
             found = pattern.search(content)
             return found[1].decode() if found else ""
 
-    def namespaces(self) -> set[str]:
-        return {block.namespace for block, _ in self.read()}
-
     def append(self, blocks: Iterable[Block]) -> None:
         """Stores blocks durably. A repeated block has no effect on readers."""
         try:

@@ -1,4 +1,4 @@
-"""`hive forget --source` takes what the user gave to `hive import`."""
+"""`--source` takes what the user gave to `hive import`, in a forget and in a read."""
 
 import os
 import shutil
@@ -30,8 +30,35 @@ def test_a_folder_is_forgotten_however_its_path_is_typed(notes, source, monkeypa
     monkeypatch.setenv("HOME", os.getcwd())
     Path("link").symlink_to("notes")
     notes.client.remember("By hand.", source="notes", namespace=notes.name)
-    notes.said("forget", "--yes", "--source", source.format(os.getcwd()))
+    before = notes.texts()
+    wanted = ("-n", notes.name, "--source", source.format(os.getcwd()))
+    listed = run(notes.home, "list", *wanted)["memories"]
+    run(notes.home, "forget", "--yes", *wanted)
     assert notes.texts() == ["By hand."] * (source != "notes") + ["Kept."]
+    assert {memory["text"] for memory in listed} == set(before) - set(notes.texts())
+
+
+@pytest.mark.parametrize("command", ["recall", "search"])
+def test_a_search_finds_an_imported_memory_by_its_folder_also_after_an_update(notes, command):
+    def found(source):
+        hits = run(notes.home, command, "Bob", "-n", notes.name, "--source", source)["hits"]
+        return [hit["text"] for hit in hits if "Bob" in hit["text"]]
+
+    assert found("./notes/hr") == ["Bob is away"]
+    notes.client.update(notes.id("Bob is away"), text="Bob is back", source="chat")
+    assert found("./notes/hr") == ["Bob is back"]
+    assert found("notes-old") == []
+
+
+def test_a_list_by_source_has_pages_and_follows_a_later_import(space):
+    def listed():
+        return len(list(space.client.memories(prefix=space.name, source="parts", count=1)))
+
+    assert listed() == 0
+    space.load("a.csv", "id,text\n1,Fan\n2,Pump", "--source", "parts")
+    assert listed() == 2
+    space.load("b.csv", "id,text\n3,Valve", "--source", "parts")
+    assert listed() == 3
 
 
 @pytest.mark.parametrize("source", ["hr/people.csv", "notes/hr/people.csv", "notes/hr"])

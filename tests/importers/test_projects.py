@@ -149,3 +149,16 @@ def test_a_forget_names_a_copy_that_was_removed_before_the_project_was_shared(sp
     shared = share(space, "-n", f"commons/{space.name}")
     id = space.client.call("remember", text="Ann has asthma.", namespace=shared)["id"]
     assert [copy["id"] for copy in space.client.call("forget", ids=[id])["copies"]] == [removed]
+
+
+def test_a_source_filter_uses_only_the_history_that_the_caller_may_read(space, private):
+    write("hr/a.md", "Use tabs")
+    run(space.home, "import", "hr", "-n", private)
+    shared = share(space, "-n", f"commons/{space.name}")
+    name = space.name.partition("/")[2]
+    space.client.agent_issue(name=name, capabilities=[{"prefix": shared, "actions": ["recall"]}])
+    wanted = {"prefix": shared, "source": str(Path("hr").absolute())}
+    assert len(space.client.list(**wanted)["memories"]) == 1
+    with connect(space.home, agent=name) as reader:
+        assert len(reader.list(prefix=shared)["memories"]) == 1
+        assert reader.list(**wanted)["memories"] == []

@@ -32,6 +32,7 @@ from tests.support.node.offline import LAPTOP, OFFICE, disconnect, with_outbox
 
 GROUPS = {"corrections": Corrections, "ended": Ended}
 FIELDS = [each.name for each in fields(RecallFilter) if each.name not in GROUPS]
+FIELDS.remove("source_paths")  # the API turns it into `imported`, so no index reads it
 FIELDS += [f"{name}.{part}" for name, group in GROUPS.items() for part in group._fields]
 PLAIN, SPECIAL, OLD, NEW = (f"valve {name}" for name in ("plain", "special", "old", "new"))
 YEAR_MS = 365 * 86_400_000
@@ -54,6 +55,9 @@ CASES = {
     "tags": Case(("red",), {SPECIAL}, {"tags": ["red"]}),
     "kinds": Case(("fact",), {SPECIAL}, {"kinds": ["fact"]}),
     "source": Case("notes.md", {SPECIAL}, {"source": "notes.md"}),
+    "imported": Case(
+        frozenset(map(id_of, (PLAIN, OLD))), {PLAIN, SPECIAL}, None, {"source": "notes.md"}
+    ),
     "where": Case(compile_where({"row": 3}), {SPECIAL}, {"where": {"row": 3}}),
     "key_prefix": Case("special", {SPECIAL}, {"key_prefix": "special"}),
     "since_ms": Case(2 * YEAR_MS, {PLAIN, NEW}, {"since": "1972-01-01"}),

@@ -140,7 +140,10 @@ class Filters(TypedDict, total=False):
     author: Annotated[str | None, "Only memories of agents with this name or hex inception."]
     tags: Annotated[Sequence[str], Range(0, 32), "Only memories with all of these tags."]
     kinds: Annotated[Sequence[str], Range(0, 32), "Only memories of one of these kinds."]
-    source: Annotated[str, Range(0, 1_024), "Only memories from this source."]
+    source: Annotated[str, Range(0, 1_024), "Only memories from this source or import."]
+    source_paths: Annotated[
+        Sequence[str], Range(0, 2), "With `source`: absolute paths of imports that it also means."
+    ]
     where: Annotated[
         Mapping[str, Any] | None,
         'Only with this metadata, as in {"user": "ann", "row": {"$gte": 3}}. '

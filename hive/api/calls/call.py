@@ -19,6 +19,7 @@ from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, digits_of, require_na
 from hive.api.calls.cursors import Cursors
 from hive.api.calls.drafts import approval_needed, refused, written
 from hive.api.calls.idempotency import LogLocks, RecentWrites
+from hive.api.calls.import_cache import ImportCache
 from hive.api.calls.journal import EarlierWrites, WriteJournal
 from hive.api.calls.queueing import (
     NO_OUTBOX,
@@ -203,6 +204,7 @@ class SharedState:
         self.recent_writes = RecentWrites(node.store, node.retention)
         self.watches = WatchStates()
         self.log_recency = LogRecency(node.store)
+        self.imports = ImportCache()
         self.reading_count = 0
         """The reads whose handlers are running, without long polls."""
         self.editing = node.editing
@@ -763,6 +765,10 @@ class Call:
             held_back += [] if self._allowed else [namespace]
             if self.node.is_copy or not self.may_queue:
                 await require_storable(self, namespace, drafts)
+            if not self.caller.preparation:
+                self.require_key_on_node("sign this write")
+            elif namespace in held_back:
+                self.require_key_on_node("request an approval")
             if not self.allows_blocked:
                 self.require_no_outage(namespace)
             await trio.lowlevel.checkpoint()

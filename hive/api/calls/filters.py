@@ -53,6 +53,8 @@ def parse_filter(call: Call, arguments: Filters | HistoryFilters) -> RecallFilte
     where = compile_where(given.get("where") or {})
     require_own_syntax(given.get("where") or {})
     call.warnings += dict.fromkeys(where_warnings(given.get("where") or {}))
+    if given.get("source_paths") and not given.get("source"):
+        raise ConfigError("`source_paths` needs `source`", hint="give the path as `source`")
     org, author = given.get("org"), given.get("author")
     return RecallFilter(
         orgs=orgs_named(call, org) if org else (),
@@ -61,6 +63,7 @@ def parse_filter(call: Call, arguments: Filters | HistoryFilters) -> RecallFilte
         kinds=tuple(map(normalised, given.get("kinds", ()))),
         without_kind=call.scope.without_kind,
         source=normalised(given.get("source", "")) or None,
+        source_paths=tuple(map(normalised, given.get("source_paths", ()))),
         where=where,
         key_prefix=checked_key(given.get("key_prefix", "")),
         since_ms=since_ms,

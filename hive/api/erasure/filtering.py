@@ -11,13 +11,13 @@ from typing import Final
 
 from hive.api.calls.call import Call
 from hive.api.calls.content import normalised
+from hive.api.calls.import_cache import Imported
 from hive.api.cut_off.lookup import matching_cut_off
-from hive.api.erasure.imported import imported_from
 from hive.api.erasure.pending import own_open_writes, with_drafts
 from hive.api.erasure.rights import may_forget
 from hive.api.erasure.selection import Match, stored_in
 from hive.api.lookup import current_in, life_of, version_ids
-from hive.batches import batched
+from hive.api.memories.imported import imported_from
 from hive.errors import ConfigError
 from hive.memory.deltas.authoring import OnConflict
 from hive.memory.deltas.bodies import REMOVED, Content, InvalidateBody
@@ -72,7 +72,7 @@ class ForgetFilter:
         self.ignores_content = not contains and replace(wanted, orgs=(), authors=()) == NO_FILTER
         self._takes_everything = self.ignores_content and call.scope.has_scope_id
         self._takes_links = links
-        self._of_source: list[Held] | None = None
+        self._of_source: Imported | None = None
         self._applies_to_links = not contains and _applies_to_links(wanted)
         if links and not self._applies_to_links:
             raise ConfigError(
@@ -190,11 +190,8 @@ class ForgetFilter:
             namespaces = await self._with_graph(namespaces)
         imported = None
         if self._wanted.source is not None:
-            links = [
-                held.delta for held in await self._imported() if held.delta.header.kind == Kind.LINK
-            ]
-            imported = {link.id for link in links}
-            namespaces = sorted({link.header.namespace for link in links}.intersection(namespaces))
+            imported = (await self._imported()).links
+            namespaces = sorted(set(imported.values()).intersection(namespaces))
         async with aclosing(stored_in(call, self._prefix, namespaces)) as stored:
             async for match in stored:
                 header = match.held.delta.header
@@ -217,28 +214,10 @@ class ForgetFilter:
             need=Need(namespaces),
         )
 
-    async def _imported(self) -> list[Held]:
-        if self._of_source is None and (source := self._wanted.source):
-            namespaces = self._call.namespaces(self._prefix)
-            self._of_source = await imported_from(self._call, namespaces, source)
-        return self._of_source or []
-
-    async def _imported_versions(self) -> AsyncGenerator[Held, None]:
-        """The versions of the named source's memories that pass the other filters."""
-        wanted = replace(self._wanted, include_superseded=True, source=None)
-        memories = [
-            held for held in await self._imported() if held.delta.header.kind in MEMORY_KINDS
-        ]
-        for batch in batched(memories, SCAN_COUNT):
-            versions = {
-                version.delta.id: version
-                for held in batch
-                if held.delta.id not in self._taken and held.state is not State.FORGOTTEN
-                for version in await stored_versions(self._call, held)
-                if _contains(self._needle, version)
-            }
-            for id in await self._call.memories.passing(versions.values(), wanted):
-                yield versions[id]
+    async def _imported(self) -> Imported:
+        if self._of_source is None:
+            self._of_source = await imported_from(self._call, self._prefix, self._wanted)
+        return self._of_source
 
     async def pending_writes(self) -> list[Action]:
         """This organisation's pending writes of which a draft matches."""
@@ -288,7 +267,8 @@ class ForgetFilter:
     async def _candidates(self, queued: Sequence[Held]) -> AsyncGenerator[Held, None]:
         call, before = self._call, None
         namespaces = call.namespaces(self._prefix)
-        wanted = replace(self._wanted, include_superseded=True)
+        imported = (await self._imported()).versions
+        wanted = replace(self._wanted, include_superseded=True, imported=imported)
 
         def candidate(held: Held) -> Held | None:
             return held if _contains(self._needle, held) or item_of(call.node, held.delta) else None
@@ -302,9 +282,6 @@ class ForgetFilter:
             for held in filter(None, await paced_map(candidate, page)):
                 yield held
             before = page[-1].delta.header.hlc, page[-1].delta.id
-        async with aclosing(self._imported_versions()) as imported:
-            async for held in imported:
-                yield held
         has_text = partial(_contains, self._needle)
         for held in await matching_cut_off(call, self._prefix, wanted, has_text):
             yield held
@@ -340,7 +317,8 @@ class ForgetFilter:
 def _applies_to_links(wanted: RecallFilter) -> bool:
     """Whether it asks only who wrote an entry, when, and from which source."""
     undated = replace(wanted, since_ms=None, until_ms=None)
-    return replace(undated, orgs=(), authors=(), source=None, without_kind="") == NO_FILTER
+    unsourced = replace(undated, source=None, source_paths=())
+    return replace(unsourced, orgs=(), authors=(), without_kind="") == NO_FILTER
 
 
 def _subject_id(held: Held) -> bytes:

@@ -21,6 +21,7 @@ _SET_BY_THE_NODE: Final = (
 
 
 def cursor_form(filter: RecallFilter) -> str:
+    """It omits `source_paths`, which only spell out `source`."""
     added = f", without_kind={filter.without_kind!a}" if filter.without_kind else ""
     return (
         f"RecallFilter(orgs={filter.orgs!a}, authors={filter.authors!a}, tags={filter.tags!a}, "

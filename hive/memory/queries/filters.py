@@ -95,6 +95,13 @@ class RecallFilter:
     """Has another kind than this. It is not sent to other holders."""
     source: str | None = None
     """Has this source; `notes.md` also matches `notes.md:12`."""
+    source_paths: tuple[str, ...] = ()
+    """Absolute paths that `source` may stand for. Only the import history is searched for them."""
+    imported: frozenset[bytes] = frozenset()
+    """Ids of the versions that match `source` whatever their field says.
+
+    The node sets it for its own index; see `hive.api.memories.imported`.
+    """
     where: tuple[Clause, ...] = ()
     """Its metadata meets all of these."""
     key_prefix: str = ""

@@ -38,13 +38,18 @@ class Lives:
             namespace, lambda reader: reader.of(held, count), org=org, is_quick=not whole
         )
 
-    async def of_all(self, namespace: str, org: bytes, versions: Sequence[Held]) -> list[Life]:
+    async def of_all(
+        self, namespace: str, org: bytes, versions: Sequence[Held], *, whole: bool = False
+    ) -> list[Life]:
         """`of` for one organisation's versions in one namespace, in one read of the index.
 
         It does not load them again, so it may miss that an only version has just been erased.
         """
         await self._order.settle([namespace])
-        return await self.read(namespace, lambda reader: list(map(reader.of, versions)), org=org)
+        count = ALL if whole else 0
+        return await self.read(
+            namespace, lambda reader: [reader.of(held, count) for held in versions], org=org
+        )
 
     async def keyed(
         self, namespace: str, org: bytes, keys: Sequence[str], *, whole: bool = False

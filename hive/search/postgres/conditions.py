@@ -33,12 +33,15 @@ class Condition(NamedTuple):
 def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = False) -> Condition:
     """The same memories as `Catalogue.matching`; if `ranked`, without the unindexed ones."""
     labels = [label_hash("tag", tag) for tag in filter.tags]
-    labels += [label_hash("source", filter.source)] if filter.source else []
+    source = [label_hash("source", filter.source)] if filter.source else []
+    labels += [] if filter.imported else source
     values: dict[str, Any] = {
         "namespaces": list(namespaces),
         "orgs": list(filter.orgs),
         "authors": list(filter.authors),
         "labels": labels,
+        "source": source,
+        "imported": sorted(filter.imported),
         "kinds": [label_hash("kind", kind) for kind in filter.kinds],
         "without_kind": [label_hash("kind", filter.without_kind)] if filter.without_kind else None,
         "key_prefix": filter.key_prefix.encode() or None,
@@ -83,6 +86,7 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
         orgs="e.org = ANY(%(orgs)s)",
         authors="e.author = ANY(%(authors)s)",
         labels="e.labels @> %(labels)s::bigint[]",
+        imported="(e.labels @> %(source)s::bigint[] OR e.id = ANY(%(imported)s))",
         kinds="e.labels && %(kinds)s::bigint[]",
         without_kind="NOT e.labels && %(without_kind)s::bigint[]",
         key_prefix="e.key >= %(key_prefix)s AND e.key < %(key_prefix)s || '\\xff'::bytea",

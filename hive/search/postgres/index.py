@@ -242,7 +242,7 @@ class PostgresIndex:
         with self._transaction() as connection:
             condition = visible(query.namespaces, filter, ranked=True)
             shortlist = Shortlist(connection, condition, sketch.namespaces_of)
-            needs_postgres = query.is_exact or filter.where or filter.key_prefix
+            needs_postgres = query.is_exact or filter.where or filter.key_prefix or filter.imported
             if needs_postgres and np.count_nonzero(allowed) > loaded_max:
                 listed_max = max(loaded_max, FILTERED_ROWS_MAX)
                 if len(rows := shortlist.passing(listed_max + 1)) <= listed_max:

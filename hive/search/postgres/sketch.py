@@ -164,7 +164,8 @@ class Sketch:
         """A superset of the slots that pass the filter. It is exact in namespaces and orgs,
         and in what has ended.
 
-        It ignores versions, validity, `as_of_ms`, `hidden`, keys and metadata.
+        It ignores versions, validity, `as_of_ms`, `hidden`, keys and metadata, and also the source
+        if the filter has `imported` ids.
         """
         with self._lock:
             count = self.count
@@ -185,7 +186,8 @@ class Sketch:
             found &= self.created[:count] <= filter.until_ms
         alternatives = [[label_hash("tag", tag)] for tag in filter.tags]
         alternatives.append([label_hash("kind", kind) for kind in filter.kinds])
-        alternatives.append([label_hash("source", filter.source)] if filter.source else [])
+        if filter.source and not filter.imported:
+            alternatives.append([label_hash("source", filter.source)])
         alternatives.append([author_label(author) for author in filter.authors])
         for labels in (each for each in alternatives if each):
             has_any = np.zeros(count, dtype=np.bool_)

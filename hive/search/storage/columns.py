@@ -149,9 +149,9 @@ class BaseColumns(ABC):
         """The live memories that pass the filter."""
         fixes = filter.corrections
         live = self._written(filter)
-        found = self.catalogue.matching(live, filter)
+        found = self._passing(live, filter)
         if fixes.current and not filter.include_superseded:
-            versions = self.catalogue.matching(live, replace(filter, include_superseded=True))
+            versions = self._passing(live, replace(filter, include_superseded=True))
             found |= versions & self._among(fixes.current)
         if filter.ended != NOTHING_ENDED:
             found &= ~self.has_ended(filter.ended)
@@ -160,6 +160,18 @@ class BaseColumns(ABC):
         if (left_out := fixes._replace(forgotten=frozenset()).left_out(filter)) and found.any():
             found[self._slots_of(left_out)] = False
         return found
+
+    def _passing(self, live: Mask, filter: RecallFilter) -> Mask:
+        """`Catalogue.matching`, for which an imported version counts as having the source."""
+        found = self.catalogue.matching(live, filter)
+        if not filter.imported:
+            return found
+        if self.count < len(filter.imported):  # one query can cover thousands of small namespaces
+            ids = self.ids_at(np.arange(self.count)).tolist()
+            is_imported = np.array([id in filter.imported for id in ids], dtype=np.bool_)
+        else:
+            is_imported = self._among(filter.imported)
+        return found | is_imported & self.catalogue.matching(live, replace(filter, source=None))
 
     def _hidden_slots(self, ids: frozenset[bytes]) -> Integers:
         """`_slots_of` for a large set that every query repeats. Only new rows are tested again."""

@@ -28,8 +28,11 @@ class Rows(Protocol):
 
 def layout_key(filter: RecallFilter) -> bytes:
     """Identifies a filter, which is not kept: it can take megabytes, or quote an erased value."""
-    conditions = replace(filter, hidden=frozenset(), corrections=NO_CORRECTIONS)
-    ids_hash = hash((filter.hidden, filter.corrections, filter.ended))  # a frozenset caches it
+    conditions = replace(
+        filter, hidden=frozenset(), imported=frozenset(), corrections=NO_CORRECTIONS
+    )
+    # A frozenset caches its hash.
+    ids_hash = hash((filter.hidden, filter.imported, filter.corrections, filter.ended))
     return sha256(repr((conditions, ids_hash)).encode()).digest()
 
 

@@ -169,6 +169,17 @@ def test_the_node_cannot_write_or_query_for_the_agent(served, agent):
             client.recall("anything", reach="federation")
 
 
+def test_a_dry_run_is_refused_where_the_node_would_have_to_sign(served, mocked, agent):
+    _, client = mocked
+    id = client.remember("mine", namespace=agent.namespace)["id"]
+    assert client.forget([id], dry_run=True)["targets"]
+    for dry_run in (True, False):
+        with pytest.raises(NotPermitted, match="keeps its own key"):
+            client.forget_matching(namespace=agent.namespace, dry_run=dry_run)
+        with pytest.raises(NotPermitted, match="keeps its own key"):
+            served.operator.forget([id], agent=agent.name, dry_run=dry_run)
+
+
 def test_the_client_refuses_anything_that_it_did_not_request(mocked, agent):
     """Threat (malicious peer): Forging a write of an agent that keeps its own key, or leading it
     into a fork.

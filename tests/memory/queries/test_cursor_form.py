@@ -19,6 +19,8 @@ def test_a_listing_has_its_released_scope():
 
 
 def test_every_field_that_a_caller_can_set_binds_the_cursor():
-    set_by_the_node = {"hidden", "snapshot", "corrections", "ended"}
-    for name in {each.name for each in fields(RecallFilter)} - {"where", *set_by_the_node}:
+    set_by_the_node = {"hidden", "snapshot", "corrections", "ended", "imported"}
+    # The command line derives `source_paths` from `source`, and its released cursors lack them.
+    untested = {"where", "source_paths", *set_by_the_node}
+    for name in {each.name for each in fields(RecallFilter)} - untested:
         assert cursor_form(replace(NO_FILTER, **{name: "x"})) != cursor_form(NO_FILTER), name

@@ -65,7 +65,7 @@ def assert_migrated(home):
         assert table.get(KEY_PREFIX + b"id").endswith(b"{}")
     with LmdbStore(home / "store") as store:
         assert [entry.name for entry in decode_entries(store.meta("projects"))] == ["shop"]
-    assert ImportLog(home).namespaces() == {"home"}
+    assert {block.namespace for block, _ in ImportLog(home).read()} == {"home"}
 
 
 def open_until_killed(home, effect_count):

@@ -1,8 +1,8 @@
-"""Finds what a forget by source takes according to the import history.
+"""Finds what the filter `source` matches according to the import history, for reads and forgets.
 
 The source can be a name, a file's name, or the absolute path of a file or folder. A memory's own
 `source` field does not suffice: it lacks the imported folder, a table's column can replace it, and
-a link has none.
+a link has none. Only the history of namespaces that the caller may read counts.
 """
 
 from __future__ import annotations
@@ -11,20 +11,30 @@ import json
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
+from hashlib import sha256
 from itertools import islice
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import trio
 
 from hive.api.calls.call import Call
+from hive.api.calls.import_cache import Imported
+from hive.api.calls.readable import ReadableNamespaces
+from hive.api.lookup import version_ids
 from hive.api.memories.import_lookups import project_counterparts
+from hive.batches import batched
 from hive.memory.deltas.delta import Kind
-from hive.memory.deltas.log import Held
+from hive.memory.deltas.log import Held, State
+from hive.memory.queries.filters import RecallFilter
 from hive.node.concurrency.pacing import paced_map
 from hive.store.import_history import hash_name, hash_path, named_location
 from hive.store.import_log import EVENTS, IDS, PATH, SOURCE, ImportLog, entries_in, is_id
 from hive.wire.ids import DeltaId, RecordId
+
+_BATCH_COUNT: Final = 512
+_NOTHING: Final = Imported(frozenset(), {})
 
 
 class _Claim(NamedTuple):
@@ -98,13 +108,73 @@ class SourceHistory:
             yield from islice((stored[-1][0] for stored in reversed(rows.values()) if stored), 1)
 
 
-async def imported_from(call: Call, namespaces: Sequence[str], source: str) -> list[Held]:
-    """The entries of the sources with this name or path. If there are none, of such a file."""
-    node = call.node
-    wanted = set(namespaces)
+async def with_imported(call: Call, prefix: str, wanted: RecallFilter) -> RecallFilter:
+    """The filter, with the versions that the import history assigns to its source."""
+    return replace(wanted, imported=(await imported_from(call, prefix, wanted)).versions)
 
-    def read(names: Sequence[str]) -> list[_Claim]:
-        return list(SourceHistory(node.home.path, names).claims(source))
+
+async def imported_from(call: Call, prefix: str, wanted: RecallFilter) -> Imported:
+    """The entries at or below a prefix that were imported from the filter's source."""
+    node = call.node
+    cache = call.shared.imports
+    log = ImportLog(node.home.path)
+    if not (wanted.source and (with_history := await cache.namespaces(log))):
+        return _NOTHING
+    readable = ReadableNamespaces(call, prefix)
+    projects = {tuple(project_counterparts(call, name)) or (name,) for name in with_history}
+    histories = [
+        tuple(filter(call.has_read_right, names))
+        for names in sorted(projects)
+        if readable.among(names)
+    ]
+    if not histories:
+        return _NOTHING
+    sources = (wanted.source, *wanted.source_paths)
+    state = (sources, histories, readable.names, log.size_bytes(), node.store.last_row())
+    key = sha256(ascii(state).encode()).digest()
+    if (found := cache.get(key)) is None:
+        entries = await _entries(call, histories, set(readable.names), sources)
+        found = await _with_versions(call, entries)
+        cache.put(key, found)
+    queued = [
+        write.id
+        for write in list(call.memories.writes.values())
+        if write.content and not found.versions.isdisjoint(await version_ids(call, write.held))
+    ]
+    return found._replace(versions=found.versions.union(queued)) if queued else found
+
+
+async def _with_versions(call: Call, entries: Sequence[Held]) -> Imported:
+    """An update keeps a memory in its source, whatever it does to the field."""
+    links: dict[bytes, str] = {}
+    memories: dict[str, list[Held]] = defaultdict(list)
+    for held in entries:
+        header = held.delta.header
+        if header.kind == Kind.LINK:
+            links[held.delta.id] = header.namespace
+        elif header.kind in (Kind.MEMORY, Kind.SUPERSEDE) and held.state is not State.FORGOTTEN:
+            memories[header.namespace].append(held)
+    versions: set[bytes] = set()
+    for namespace, imported in memories.items():
+        for batch in batched(imported, _BATCH_COUNT):
+            lives = await call.node.lives.of_all(namespace, call.node.own.org, batch, whole=True)
+            versions.update(held.delta.id for held in batch)
+            versions.update(id for life in lives for id in life.stored_ids)
+    return Imported(frozenset(versions), links)
+
+
+async def _entries(
+    call: Call, histories: Sequence[Sequence[str]], wanted: set[str], sources: Sequence[str]
+) -> list[Held]:
+    """For each name or path, the entries of its sources. If there are none, of such a file.
+
+    Each of `histories` is a namespace, or the names that it has had in its project.
+    """
+    node = call.node
+
+    def read(names: Sequence[str]) -> dict[str, list[_Claim]]:
+        history = SourceHistory(node.home.path, names)
+        return {source: list(history.claims(source)) for source in sources}
 
     def copies(claim: _Claim) -> list[Held]:
         """An agent can assign only its own entries to a source."""
@@ -120,11 +190,9 @@ async def imported_from(call: Call, namespaces: Sequence[str], source: str) -> l
             if claim.is_named or claim.is_of_file or held.delta.header.kind == Kind.LINK
         ]
 
-    with_history = await trio.to_thread.run_sync(ImportLog(node.home.path).namespaces)
-    projects = {tuple(project_counterparts(call, name)) or (name,) for name in with_history}
-    found: dict[bool, list[Held]] = defaultdict(list)
-    for names in sorted(names for names in projects if not wanted.isdisjoint(names)):
-        claims = await trio.to_thread.run_sync(read, names)
-        for claim, held in zip(claims, await paced_map(copies, claims), strict=True):
-            found[claim.is_named] += held
-    return found[True] or found[False]
+    found: dict[tuple[str, bool], list[Held]] = defaultdict(list)
+    for names in histories:
+        for source, claims in (await trio.to_thread.run_sync(read, names)).items():
+            for claim, held in zip(claims, await paced_map(copies, claims), strict=True):
+                found[source, claim.is_named] += held
+    return [held for source in sources for held in found[source, True] or found[source, False]]
