@@ -15,6 +15,7 @@ from hive.errors import Conflict, HiveError, QuorumNotMet, Refused, StateError
 from hive.node import clocks
 from hive.node.concurrency.sqlite_file import SqliteFile
 from hive.node.concurrency.turns import UNLIMITED
+from hive.node.facades.writes import Writes
 from hive.node.migrations import step4_idempotency_keys as old_keys
 from hive.node.pool.primary import Primary
 from hive.server.http import idempotency
@@ -189,6 +190,17 @@ def test_a_lone_node_completes_a_partly_stored_batch(in_world):
         assert await texts(world, LONE) == notes
 
     in_world(scenario, names=(LONE,))
+
+
+def test_a_stored_conditional_write_is_not_refused_for_a_node_that_joined_since(in_world):
+    @in_world
+    async def _(world):
+        put = {"text": "mine", "key": "k", "if_absent": True}
+        with losing_responses(), patch.object(Writes, "other_writers", return_value={}):
+            first = await post(world, "acme-1", "a", "remember", **put)
+        assert (await post(world, "acme-1", "a", "remember", **put))["id"] == first["id"]
+        with pytest.raises(StateError, match="could succeed both here"):
+            await post(world, "acme-1", "b", "remember", **put)
 
 
 def test_a_repeat_succeeds_after_a_lost_majority_or_a_cancelled_call(in_pool):
