@@ -150,7 +150,7 @@ def test_an_interrupted_resume_is_finished_by_hand_in_either_order(in_world, ord
 async def rebuild(machine, peer):
     """What `hive repair --peer` does before it starts the node."""
     with machine.command():
-        migrate_for_repair(machine.home)
+        migrate_for_repair(machine.home.path)
         rebuilder = Rebuilder(machine.home, machine.home.open_keyring(None), [peer.listen])
         await trio.to_thread.run_sync(rebuilder.rebuild)
 
