@@ -13,7 +13,7 @@ from hive.errors import StateError
 from hive.moving.copying import POLL_S, READY_WAIT_S
 from hive.moving.plan import Plan
 from hive.node.node import Node
-from hive.trust.capability import ALL_ACTIONS, ISSUE_AGENT, covers_namespace
+from hive.trust.capability import ALL_ACTIONS, DEFAULT_ACTIONS, ISSUE_AGENT, covers_namespace
 
 
 async def fit_to_organisation(old: Node, new: Node, plan: Plan) -> Plan:
@@ -87,7 +87,9 @@ def _may_share_name(
             (own.prefix, own.actions) == (right.prefix, right.actions) and own.is_subset_of(right)
             for own, right in zip(held, rights, strict=True)
         )
+    actions = DEFAULT_ACTIONS if name in plan.with_default_rights else ALL_ACTIONS
     return any(
-        covers_namespace(right.prefix, plan.into) and right.actions | ISSUE_AGENT == ALL_ACTIONS
+        covers_namespace(right.prefix, plan.into)
+        and right.actions | ISSUE_AGENT == actions | ISSUE_AGENT
         for right in held
     )

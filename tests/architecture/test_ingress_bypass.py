@@ -22,6 +22,7 @@ HARMLESS: dict[str, str] = {
     "cli/memory/import_job.py:--skip-invalid/--all-or-nothing": ROWS,
     "cli/memory/import_job.py:skip_invalid": ROWS,
     "hive/importers/model.py:skips_invalid": ROWS,
+    "hive/importers/scope.py:skips_ignored": "an import does not read the files that git ignores",
     "cli/common/guesses.py:--skip": "not an option: it gets the hint `--offset`",
     "hive/api/graph/links.py:skipped": "part of a result, not a setting",
     "hive/api/calls/results.py:skipped": "part of a result, not a setting",

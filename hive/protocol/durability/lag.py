@@ -179,8 +179,8 @@ class LagMonitor(Component):
         return Backlog(count, (now.wall_us - oldest_us) // MILLISECOND_US)
 
     def _remote_holders(self, namespace: str, now: Now) -> dict[PeerId, Copy]:
-        holders = self._placement.holders(namespace, now).items()
-        return {peer: copy for peer, copy in holders if copy.region != self.core.own.region}
+        copies = self._placement.holders(namespace, now).items()
+        return {peer: copy for peer, copy in copies if copy.region != self.core.own.region}
 
     def _unconfirmed(self, heads: Iterable[Head], now: Now) -> Iterator[tuple[Head, int]]:
         """The logs of one namespace that are at risk, each with its confirmed length."""
