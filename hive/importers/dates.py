@@ -60,6 +60,14 @@ _FORMS: Final = (
     rf"{_NAME}[-/ ]{_DAY}(?:, ?|[-/ ]){_YEAR}",
     rf"(?P<year>\d{{4}})[-/ ]{_NAME}[-/ ]{_DAY}",
 )
+_REWRITTEN: Final = (
+    (r"^((?:[a-z]{3} )?[a-z]{3} \d\d?) (\d\d:\d\d:\d\d(?: [a-z]+)?) (\d{4})", r"\1 \3 \2"),
+    (r"^(\d\d/[a-z]{3}/\d{4}):", r"\1 "),
+    (r"^(\d{4}):(\d\d):(\d\d) ", r"\1-\2-\3 "),
+)
+"""Turns the dates of `date` and git, of web server logs and of Exif into one of those forms."""
+_NAMED_MONTH: Final = rf"{_NAME}[-/ ](?:de )?(?P<year>\d{{4}})"
+_DOTTED_DATE: Final = re.compile(r"(?<![\w.])(\d\d?)\.(\d\d?)\.\d{4}(?!\d)")
 _NUMERIC_DATE: Final = re.compile(
     r"(?<![\w/.-])(\d\d?)(\\?/|-)(\d\d?)\2(\d{4}|\d\d)(?![\d/-])"  # JSON may escape a slash
 )
@@ -105,7 +113,10 @@ class DateReader:
         try:
             at_ms = parse_time(text, name)
         except ConfigError:
-            at_ms = parse_time(self.as_iso(text, name), name)
+            iso = self.as_iso(text, name)
+            if found := _YEAR_OR_MONTH.fullmatch(iso):
+                return _year_or_month(found[1], found[2], name)
+            at_ms = parse_time(iso, name)
         is_day = at_ms % _DAY_MS == 0 and (":" not in text or text.endswith("T00:00:00Z"))
         return Period(at_ms, at_ms + (_DAY_MS if is_day else 1))
 
@@ -114,6 +125,10 @@ class DateReader:
         if len(text) > LENGTH_MAX:
             return text
         plain = " ".join(unicodedata.normalize("NFKC", text).lower().split())
+        if (found := re.fullmatch(_NAMED_MONTH, plain)) and (month := _month_of(found["name"])):
+            return f"{found['year']}-{month:02}"
+        for pattern, replacement in _REWRITTEN:
+            plain = re.sub(pattern, replacement, plain)
         for form in _FORMS:
             if not (found := re.fullmatch(_PREFIX + form + _TIME, plain)):
                 continue
@@ -139,8 +154,10 @@ class DateReader:
             order = "ymd"
         elif second > 12:
             order = "mdy"
-        elif first > 12 or first == second or parts["separator"] == ".":
+        elif first > 12 or first == second:
             order = "dmy"
+        elif parts["separator"] == ".":
+            order = "mdy" if self._dotted_orders == {"mdy"} else "dmy"
         else:
             same_form = self._orders.get((parts["separator"], is_short))
             orders = same_form or set().union(*self._orders.values())
@@ -158,10 +175,23 @@ class DateReader:
         """What the file's clear dates show, by their separator and whether the year is short."""
         orders = defaultdict(set)
         for date in _NUMERIC_DATE.finditer(self._text):
-            low, high = sorted((int(date[1]), int(date[3])))
-            if 1 <= low <= 12 < high <= 31:
-                orders[date[2][-1], len(date[4]) == 2].add("dmy" if int(date[1]) > 12 else "mdy")
+            if order := _clear_order(int(date[1]), int(date[3])):
+                orders[date[2][-1], len(date[4]) == 2].add(order)
         return dict(orders)
+
+    @cached_property
+    def _dotted_orders(self) -> set[str]:
+        """Only whole years count, because `1.13.10` is more often a version."""
+        dates = _DOTTED_DATE.finditer(self._text)
+        return {_clear_order(int(date[1]), int(date[2])) for date in dates} - {""}
+
+
+def _clear_order(first: int, second: int) -> str:
+    """Empty unless exactly one of the numbers can be the month."""
+    low, high = sorted((first, second))
+    if not 1 <= low <= 12 < high <= 31:
+        return ""
+    return "dmy" if first > 12 else "mdy"
 
 
 @lru_cache(maxsize=256)

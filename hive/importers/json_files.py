@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import re
+from collections import Counter
 from collections.abc import Iterator
 from itertools import chain, islice
 from typing import Any, Final
@@ -29,6 +31,7 @@ _READERS: Final = (mem0, records, letta, chatgpt, claude, claude_projects, ai_me
 _REWRITTEN: Final = (mcp_memory, claude_projects)
 """Each export of these formats is complete, so what it lacks was edited or deleted."""
 _WRAPPERS: Final = ("memories", "items", "messages", "conversations", "results", "data", "hits")
+_OBJECT_LINE: Final = re.compile(r"^\{.*\}\r?$", re.MULTILINE)
 _UNKNOWN: Final = "has no `text` and is not a known export"
 _HINT: Final = (
     'use objects such as {"text": "…", "source": "…", "tags": ["…"]}, or an export of ai-memory, '
@@ -41,6 +44,9 @@ def read(document: Document, text: str) -> None:
     if host := transcripts.reader_of_lines(text):
         host.read_all(document, transcripts.records_of(document, text))
         return
+    document.require_few(_OBJECT_LINE.finditer(text), len(text) // 3)  # faster than decoding
+    uncounted = Document(document.path, document.name)
+    document.require_few(_records(uncounted, text), text.count(",") + text.count("\n") + 1)
     found = _records(document, text)
     first = list(islice(found, transcripts.PREAMBLE_COUNT_MAX))
     if host := transcripts.reader_of(value for _, value in first):
@@ -88,9 +94,16 @@ def _reader_of(value: object) -> Any:
 
 def _records(document: Document, text: str) -> Iterator[tuple[str, object]]:
     """Each record with its place: its line, or its position in an array."""
+
+    def object_of(pairs: list[tuple[str, object]]) -> dict[str, object]:
+        if len(members := dict(pairs)) < len(pairs):
+            repeated = (key for key, count in Counter(key for key, _ in pairs).items() if count > 1)
+            document.left_out.update(f"all but the last value of the key `{x}`" for x in repeated)
+        return members
+
     is_known = False
     try:
-        for value, line, position in values_of(text, json.JSONDecoder()):
+        for value, line, position in values_of(text, json.JSONDecoder(object_pairs_hook=object_of)):
             wrapped = None if position else _wrapped(document, value)
             numbered = [(position or line, value)] if wrapped is None else enumerate(wrapped, 1)
             for number, each in numbered:

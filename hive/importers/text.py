@@ -17,11 +17,12 @@ PIECE_CHARACTERS: Final = 2_000
 """Text that has to be split is split into small parts, so that a hit fits in a prompt."""
 ENCODING_HINT: Final = "name the file's encoding, for example `--encoding cp1252`"
 EMBEDDED_DATA: Final = re.compile(
-    r"(data:(?:[\w.+-]{1,64}/[\w.+-]{1,128})?(?:;[\w=.-]{1,64}){0,4},)[^\s()\"'<>]{60,}+"
+    r"((?i:data):(?:[\w.+-]{1,64}/[\w.+-]{1,128})?(?:;[\w=.-]{1,64}){0,4},)[^\s()\"'<>]{60,}+"
     r"(?:((?:\r?\n[ \t]*+[A-Za-z0-9+/]{60,}+=*+|\r?\n[ \t]*+[A-Za-z0-9+/]++=*+(?=[)\"]))++)(.*))?"
 )
 """A data URL: its head, and if it is wrapped, the further lines and the rest of the last one."""
 _LINE_END: Final = re.compile(r"\r\n?|\n")
+PARAGRAPH_END: Final = re.compile(r"\S[^\S\r\n]*+(?:\r\n?+|\n)[^\S\r\n]*+[\r\n]")
 
 
 def decode(

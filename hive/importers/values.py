@@ -11,6 +11,7 @@ from typing import Any, Final, TypeVar
 
 from hive.errors import ConfigError
 from hive.importers.dates import MISSING, DateReader
+from hive.importers.text import require_ordered_marks
 
 T = TypeVar("T")
 
@@ -23,6 +24,8 @@ def typed(value: object, kind: type[T], name: str) -> T:
         return kind()
     if not isinstance(value, kind):
         raise ConfigError(f"`{name}` must be {_TYPE_NAMES[kind]}", hint="correct it or remove it")
+    if isinstance(value, str):
+        require_ordered_marks(value)
     return value
 
 
@@ -52,6 +55,7 @@ def time_of(value: object, name: str, dates: DateReader | None = None) -> int:
 
 
 def number_of(value: object, name: str, high: int) -> float:
+    require_ordered_marks(str(value))
     text = unicodedata.normalize("NFKC", str(value)).strip().replace(",", ".")
     with suppress(ValueError):
         number = float(text.removesuffix("%")) / (100 if text.endswith("%") else 1)

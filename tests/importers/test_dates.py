@@ -32,6 +32,8 @@ def read(text, file="", order=None):
         *("@January 15, 2026", "Thursday, January 15th, 2026", "Jan. 15 2026", "15. Januar 2026"),
         *("15 de enero de 2026", "1/15/2026 12:00 AM", "2026/01/15 1:00:00 AM GMT+1"),
         *("Thu, 15 Jan 2026 05:30:00 +0530", "January 14, 2026 7:00 PM (EST)"),
+        *("Thu Jan 15 00:00:00 2026", "Thu Jan 15 01:00:00 CET 2026", "2026:01:15 00:00:00"),
+        *("Thu Jan 15 01:00:00 2026 +0100", "15/Jan/2026:01:00:00 +0100"),
     ],
 )
 def test_a_date_that_can_mean_only_one_day(text):
@@ -65,3 +67,20 @@ def test_a_record_with_an_ambiguous_date_is_refused(parsed, name, content):
         parsed(name, content)
     (item,) = parsed(name, content, date_order="dmy").items
     assert format_time(item.created_at_ms) == "2024-02-01T00:00:00Z"
+
+
+def test_a_named_month_is_that_whole_month():
+    assert DateReader().period("January 2026", "date") == DateReader().period("2026-01", "date")
+
+
+@pytest.mark.parametrize(
+    ("file", "day"),
+    [
+        ("", "02-01"),
+        ("1.13.10", "02-01"),
+        ("01.13.2024", "01-02"),
+        ("1.13.2024 13.1.2024", "02-01"),
+    ],
+)
+def test_with_dots_the_day_is_first_unless_the_file_shows_otherwise(file, day):
+    assert read("01.02.2024", file)[5:10] == day

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import NoReturn
+from typing import Final, NoReturn
 from xml.parsers import expat
 
 from hive.errors import ConfigError
 from hive.importers.edges.columns import UNDIRECTED_NOTE, Findings, Row
 from hive.importers.edges.nodes import Nodes, named_edge, node_names
+
+DEPTH_MAX: Final = 1_000
 
 
 @dataclass(slots=True)
@@ -72,6 +74,11 @@ class _Reader:
 
     def _start(self, tag: str, attributes: dict[str, str]) -> None:
         element = _Element(tag.rpartition(":")[2], self._parser.CurrentLineNumber, attributes)
+        if len(self._open) == DEPTH_MAX:
+            raise ConfigError(
+                f"{self._name}, line {element.line}: more than {DEPTH_MAX:,} levels of elements",
+                hint="check that this is the right file, or export the graph without groups",
+            )
         self._open.append(element)
         if element.tag in ("key", "graph", "node", "edge", "hyperedge"):
             element.data.update(self._defaults.get(element.tag, {}))

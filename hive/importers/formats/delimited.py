@@ -3,6 +3,9 @@
 Each delimiter is tried on the start of the file, and gives a header or none. Of those headers the
 first one counts, unless it is a title that happens to contain its delimiter. If several delimiters
 split that line, the one wins that gives the most rows the header's full width. A tie is refused.
+
+A title such as `Stock, March` can be as wide as the table. Two signs must agree to show it: unlike
+the rows, it has a space after each delimiter, and a line below it has words above only numbers.
 """
 
 from __future__ import annotations
@@ -26,6 +29,7 @@ SAMPLE_CHARACTERS: Final = 1_000_000
 COLUMN_COUNT_MAX: Final = 1_000_000
 QUOTE_HINT: Final = "put double quotes around a value that contains the delimiter or a line break"
 _LINE_COUNT_MIN: Final = 8
+_PROSE_LINE_COUNT_MAX: Final = 5
 _NO_DELIMITER: Final = "\x1f"
 _TSV_CELL: Final = r'(?: *+"(?![\t\r\n])(?:[^"]++|"")*+"|[^"\t\r\n]*+)'
 _QUOTED_TSV: Final = re.compile(rf"{_TSV_CELL}(?:[\t\r\n]{_TSV_CELL})*+")
@@ -59,8 +63,20 @@ class Table(NamedTuple):
     def rows(self) -> Iterator[Row]:
         """All that are not empty, also the header and the titles above it."""
         csv.field_size_limit(max(csv.field_size_limit(), len(self.text)))
+        delimiter_count = 0
+
+        def lines() -> Iterator[str]:
+            """Checks a row's width before the parser builds it. Quotes can join many lines."""
+            nonlocal delimiter_count
+            for text in lines_with_ends(self.text):
+                delimiter_count += text.count(self.delimiter)
+                if delimiter_count >= COLUMN_COUNT_MAX:
+                    message = f"{self.name}:{line} has more than {COLUMN_COUNT_MAX:,} columns"
+                    raise TooLarge(message, hint="split the table")
+                yield text.rstrip("\r\n") + "\n"
+
         reader = csv.reader(
-            self._lines(),
+            lines(),
             delimiter=self.delimiter,
             quoting=csv.QUOTE_MINIMAL if self.is_quoted else csv.QUOTE_NONE,
             skipinitialspace=True,
@@ -68,6 +84,7 @@ class Table(NamedTuple):
         )
         while True:
             line = reader.line_num + 1
+            delimiter_count = 0
             try:
                 cells = [cell.strip() for cell in next(reader)]
             except StopIteration:
@@ -85,13 +102,6 @@ class Table(NamedTuple):
             if cells:
                 yield Row(line, cells, width)
 
-    def _lines(self) -> Iterator[str]:
-        for number, line in enumerate(lines_with_ends(self.text), 1):
-            if len(line) >= COLUMN_COUNT_MAX and line.count(self.delimiter) >= COLUMN_COUNT_MAX:
-                message = f"{self.name}:{number} has more than {COLUMN_COUNT_MAX:,} columns"
-                raise TooLarge(message, hint="split the table")
-            yield line.rstrip("\r\n") + "\n"
-
     def fault_of(self, row: Row) -> ConfigError | None:
         count = self.header.width
         if len(row.cells) <= count:
@@ -105,6 +115,17 @@ class Table(NamedTuple):
 class _Candidate(NamedTuple):
     table: Table
     below: list[Row]
+    is_prose: bool = False
+    """Whether its header is among the lines that `_prose_line_count` counts."""
+
+    @property
+    def names_numbers(self) -> bool:
+        """Whether the header has only names, and one of them is above two or more numbers only."""
+        names = self.table.header.cells
+        if len(self.below) < 2 or any(map(_is_value, names)):
+            return False
+        columns = zip(names, *(row.cells for row in self.below), strict=False)
+        return any(name and all(map(_DIGITS.fullmatch, cells)) for name, *cells in columns)
 
     @property
     def is_split(self) -> bool:
@@ -126,6 +147,9 @@ class _Candidate(NamedTuple):
         follows_gap = bool(self.below) and self.table.header.line + 1 < self.below[0].line == line
         if follows_gap and other.full_share > self.full_share:
             return True
+        is_above = self.is_prose and self.table.header.line < line
+        if is_above and other.full_share >= self.full_share and other.names_numbers:
+            return True
         return any(row.line == line and row.width <= 1 for row in self.below)
 
 
@@ -139,11 +163,16 @@ def find_table(name: str, text: str, reading: Reading, find_header: HeaderFinder
         rows = readable_rows(table) if reading.delimiter or delimiter in sample else []
         columns = list(reading.columns or ())
         header = Row(0, columns, len(columns)) if columns else find_header(rows)
-        if header and header.width > 1:
-            below = [row for row in rows if row.line > header.line]
-            found = _Candidate(table._replace(header=header), below)
-            if found.is_split or reading.delimiter or [header] == rows[:1]:
-                candidates.append(found)
+        prose_count = _prose_line_count(table)
+        found = _candidate(table, header, rows, prose_count)
+        if not (found and (found.is_split or reading.delimiter or [header] == rows[:1])):
+            continue
+        candidates.append(found)
+        if found.is_prose:
+            rest = [row for row in rows if row.line > prose_count]
+            lower = _candidate(table, find_header(rest), rest, prose_count)
+            if lower and lower.is_split and lower.names_numbers:
+                candidates.append(lower)
     if not candidates:
         return None
     table = _best(candidates, reading)
@@ -155,6 +184,27 @@ def find_table(name: str, text: str, reading: Reading, find_header: HeaderFinder
             hint="pass `--quotes` to join them, or `--no-quotes` to keep the marks as text",
         )
     return table._replace(text=text, is_quoted=is_quoted is not False)
+
+
+def _candidate(
+    table: Table, header: Row | None, rows: Sequence[Row], prose_count: int
+) -> _Candidate | None:
+    if not header or header.width <= 1:
+        return None
+    below = [row for row in rows if row.line > header.line]
+    return _Candidate(table._replace(header=header), below, 0 < header.line <= prose_count)
+
+
+def _prose_line_count(table: Table) -> int:
+    """How many of the first lines have the delimiter only before a space; 0 if that goes on."""
+    lines = islice(lines_with_ends(table.text), _PROSE_LINE_COUNT_MAX + 1)
+    mark = table.delimiter
+    return next((at for at, line in enumerate(lines) if mark in line.replace(f"{mark} ", "")), 0)
+
+
+def _is_value(cell: str) -> bool:
+    """Years can name columns."""
+    return bool(_DIGITS.match(cell)) and not _YEAR.fullmatch(cell)
 
 
 def single_column(name: str, text: str, reading: Reading) -> Table:
@@ -259,9 +309,8 @@ def likely_header(rows: Sequence[Row]) -> Row | None:
 
 
 def _values_in(row: Row, below: Row) -> int:
-    """How many cells have digits in the same pattern as the cell below. Years can name columns."""
+    """How many cells have digits in the same pattern as the cell below."""
     return sum(
-        bool(_DIGITS.match(cell)) and _DIGITS.sub("0", cell) == _DIGITS.sub("0", lower)
+        _is_value(cell) and _DIGITS.sub("0", cell) == _DIGITS.sub("0", lower)
         for cell, lower in zip(row.cells, below.cells, strict=False)
-        if not _YEAR.fullmatch(cell)
     )

@@ -22,7 +22,7 @@ from hive.importers.text import lines_of, pieces
 
 HEADING_CHARACTERS_MAX: Final = 300
 """A longer heading is a memory of its own, and only its start is repeated."""
-_FORMULA_START: Final = re.compile(r"\$\$|.*\$\$$|\\\[$")
+_FORMULA_START: Final = re.compile(r".*\$\$|\\\[$")
 _NOT_IN_FORMULA: Final = re.compile("#{1,6} |```|~~~")
 
 

@@ -46,10 +46,11 @@ def is_export(text: str) -> bool:
 
 
 def read(document: Document, record: Mapping[str, Any], place: str) -> None:
-    values, others = split(document, record)
     if not all(name in record for name in _PROVENANCE):
-        add_row(document, record, values, others, place)
+        with document.record_without_data(record) as kept:
+            add_row(document, kept, *split(document, kept), place)
         return
+    values, others = split(document, record)
     for name, stored in ATTRIBUTES.items():  # hive's own output
         if type(others.get(name)) is type(stored.default):
             values[name] = others.pop(name)

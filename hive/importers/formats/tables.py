@@ -94,7 +94,8 @@ def add_rows(document: Document, table: Table) -> None:
             with located(place), document.validating(place, None if row.fault else cells):
                 if fault := table.fault_of(row):
                     raise fault
-                _add_row(document, cells, fields, numbers, place)
+                with document.record_without_data(cells) as kept:
+                    _add_row(document, kept, fields, numbers, place)
         widths += [row.width] * (row.line > header.line)
         last_line = row.line
     document.note_last_row(LastRow.of(last_line, widths, table.text))

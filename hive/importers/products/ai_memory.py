@@ -29,8 +29,12 @@ def matches(record: Mapping[str, Any]) -> bool:
 
 def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     for number, memory in enumerate(objects(record, "memories"), 1):
-        with located(name := f"memory {number}"), document.validating(f"{place}: {name}", None):
-            _read_memory(document, memory)
+        with (
+            located(name := f"memory {number}"),
+            document.validating(f"{place}: {name}", None),
+            document.record_without_data(memory) as kept,
+        ):
+            _read_memory(document, dict(kept))
     for number, link in enumerate(objects(record, "links"), 1):
         name = f"link {number}"
         with located(name), document.validating(f"{document.name}: {name}", {}):

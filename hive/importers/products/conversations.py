@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from hive.api.calls.content import normalised
 from hive.errors import ConfigError
 from hive.importers.model import IMPORT_ID, Document
 
@@ -40,8 +39,9 @@ def add_conversation(
         if message.is_replaced:
             document.left_out["message on an abandoned branch"] += 1
             continue
+        text = document.without_data(message.text)
         document.add(
-            document.without_data(message.text).strip(),
+            text.strip(),
             source=f"{name or place}#{number}",
             title=title,
             kind="message",
@@ -49,5 +49,5 @@ def add_conversation(
             created_at_ms=message.created_at_ms,
             metadata={IMPORT_ID: f"{name}/{message.id or number}"} if name else {},
         )
-        if message.raw_text not in ("", message.text):
-            document.earlier_texts[document.items[-1]] = normalised(message.raw_text.strip())
+        if (earlier := message.raw_text or message.text) != text:
+            document.note_earlier_text(document.items[-1:], earlier.strip())

@@ -24,7 +24,8 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     for number, block in enumerate(blocks, 1):
         source = f"{document.name}:{number}"
         if isinstance(block, dict):
-            text, label = member(block, "value", str), member(block, "label", str)
-            document.add(text, source=source, title=label)
+            with document.record_without_data(block) as kept:
+                title = member(kept, "label", str)
+                document.add(member(kept, "value", str), source=source, title=title)
         else:
             document.skip(source, "the block is not an object")

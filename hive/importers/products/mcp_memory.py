@@ -53,11 +53,13 @@ def _read_entity(
     observations = [_observation(document, each) for each in member(entity, "observations", list)]
     observations = [(values, others) for values, others in observations if values["text"].strip()]
     for values, others in observations or [({"text": kind}, {})]:
-        values["passages"] = [values["text"] if observations else name]
-        values["text"] = f"{name}\n\n{values['text']}".strip()
-        values["tags"] = [*([kind] if kind else []), *values.get("tags", ())]
-        values.pop("id", None)
-        records.add(document, {"created_at_ms": created_at_ms, **values}, shared | others, place)
+        with document.record_without_data({"name": name, "text": values["text"]}) as kept:
+            values["passages"] = [kept["text"] if observations else name]
+            values["text"] = f"{name}\n\n{kept['text']}".strip()
+            values["tags"] = [*([kind] if kind else []), *values.get("tags", ())]
+            values.pop("id", None)
+            values.setdefault("created_at_ms", created_at_ms)
+            records.add(document, values, shared | others, place)
 
 
 def _observation(document: Document, value: object) -> tuple[dict[str, Any], dict[str, Any]]:

@@ -29,6 +29,11 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
         with document.validating(place, {}):
             document.add_link(checked_fact(names[0], names[1], target), place)
         return
+    with document.record_without_data(record) as kept:
+        _read_memory(document, kept, place)
+
+
+def _read_memory(document: Document, record: Mapping[str, Any], place: str) -> None:
     document.has_cells = True  # another `user_id` makes an equal text another person's memory
     document.left_out.update(f"field `{key}`" for key in _DERIVED if record.get(key))
     kept = {key: value for key, value in record.items() if key not in (*_DERIVED, "categories")}

@@ -20,6 +20,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cache, cached_property
 from itertools import chain
 from typing import Final, NamedTuple
@@ -140,6 +141,8 @@ class Erasures:
             reasons.setdefault(row.content, Reason.SAME_TEXT)
         for row, reason in self._by_matches(change, reasons):
             reasons.setdefault(row.content, reason)
+        for row in self._by_earlier_text(change):
+            reasons.setdefault(row.content, Reason.WHOLE_TEXT)
         for other in self._inherited():
             reasons = other.withheld(change) | reasons
         return change.hidden | reasons
@@ -175,6 +178,16 @@ class Erasures:
             allowed = {match["digest"] for match in stored}
             kinds = {match["kind"] for match in matches if match["digest"] not in allowed}
             yield from ((row, reason) for kind, reason in _REASONS.items() if kind in kinds)
+
+    def _by_earlier_text(self, change: Change) -> Iterator[Row]:
+        """The new rows that have an erased text if what the reader left out of them counts."""
+        texts = change.document.earlier_texts
+        added = change.plan.added if texts else ()
+        rows = [row for row, old in added if row.item in texts and not self._was_admitted(row, old)]
+        entries = [entry_of(replace(row.item, text=texts[row.item])) for row in rows]
+        for row, matches in zip(rows, self._lookups.matches(entries), strict=True):
+            if any(match["kind"] == "text" and self._counts(match) for match in matches):
+                yield row
 
     def _entry(self, change: Change, row: Row) -> Entry:
         value = row.value if self._has_links else change.to_store(row)

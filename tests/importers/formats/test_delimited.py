@@ -43,6 +43,13 @@ def cells(document):
         ("Sales, by year\nland,2019,2020\nAT,1999,2\n", 2, "AT 1999 2"),
         ("Sales,March,\nland,city,sum\nAT,Linz,2\n", 2, "AT Linz 2"),
         ("Sales,,\n,,\nland,city,sum\nAT,Linz,2\n", 3, "AT Linz 2"),
+        ("Stock, May\npart,count\nA,3\nB,4\n", 2, "A 3/B 4"),
+        ("Stock, May\n\npart,count\nA,3\nB,4\n", 3, "A 3/B 4"),
+        ("Stock, Linz, Graz\nBy Ann, 3 May\npart,count\nA,3\nB,4\n", 3, "A 3/B 4"),
+        ("Stock, May\npart;price, net;site\nA;3,5;L\nB;4,2;G\n", 2, "A 3,5 L/B 4,2 G"),
+        ("part, count\nA,3\nB,4\nC,5\n", 1, "A 3/B 4/C 5"),
+        ("part, site\nA,Linz\nB,Graz\nC,Wels\n", 1, "A Linz/B Graz/C Wels"),
+        ("part,count\nA,none\nB,4\nC,5\n", 1, "A none/B 4/C 5"),
         ("sep=;\na;b\n1,5;2\n", 2, "1,5 2"),
         ("name,city,\nAnn,Linz,12.5\nBo,Graz,3.0\n", 1, "Ann Linz 12.5/Bo Graz 3.0"),
         ("name,city\nAnn,Linz,\nBo,Graz,\n", 1, "Ann Linz/Bo Graz"),
@@ -109,6 +116,8 @@ def test_a_row_has_a_limit_of_columns(parsed, monkeypatch):
     monkeypatch.setattr(delimited, "COLUMN_COUNT_MAX", 5)
     with pytest.raises(ConfigError, match=r"a.csv:2 has more than 5 columns"):
         parsed("a.csv", "a,b\n1,2,,,,,", skips_invalid=True)
+    with pytest.raises(ConfigError, match=r"a.csv:2 has more than 5 columns"):
+        parsed("a.csv", 'a,b\n1,2,3,"\n",5,6,7')
 
 
 def random_table(chance, delimiter, point, quoting):

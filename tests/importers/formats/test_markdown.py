@@ -155,3 +155,8 @@ def test_the_parser_keeps_no_token_of_a_table():
 def test_too_many_combining_marks_are_refused_with_their_line(parsed, name):
     with pytest.raises(ConfigError, match=rf"{name}:3: .* combining marks"):
         parsed(name, "Text\n\na" + "\u0301\u0316" * 200)
+
+
+def test_a_formula_may_start_within_a_line(parsed):
+    text = "The sum is $$ a\n=\nb $$ here"
+    assert texts(parsed("a.md", text)) == [text]
