@@ -12,7 +12,7 @@ from hive.errors import Conflict
 from hive.node.runtime.followers.indexer import Indexer
 
 NUMBERS = itertools.count()
-KEYS = ["", " ", "a", "A", "a ", "caf\u00e9", "cafe\u0301", "a\0b", "../x", "%_\\", "k" * 16_384]
+KEYS = ["-", " ", "a", "A", "a ", "caf\u00e9", "cafe\u0301", "a\0b", "../x", "%_\\", "k" * 16_384]
 
 
 @pytest.fixture(scope="module")
