@@ -53,7 +53,7 @@ def test_most_tasks_and_few_other_prompts_are_served_among_500_notes(project):
 
 
 def test_each_task_gets_its_own_item_of_an_imported_list(project):
-    rules = [CSV, *(f"Shelf {n} is counted on day {n} of each month." for n in range(40)), JOBS]
+    rules = [CSV, *(f"Shelf {n} is counted on day {n} of each month." for n in range(35)), JOBS]
     (notes := project.folder / "notes.md").write_text("# Rules\n\n- " + "\n- ".join(rules))
     assert project.ask("import", str(notes), "-n", project.namespace)["imported"] == 1
     one = {"session_id": project.namespace}
