@@ -80,14 +80,23 @@ async def found_and_move(machine: Machine) -> None:
     rights = tuple((name, ALL_ACTIONS) for name in (org, COMMONS))
 
     async def found(path: Path, agent: str) -> None:
-        initialise(path, name=machine.name, org_name=org, agent_name=agent, listen=machine.listen)
+        initialise(
+            path,
+            name=machine.name,
+            org_name=org,
+            agent_name=agent,
+            region=survey["region"],
+            listen=machine.listen,
+        )
 
     await _move(machine, Offer("", org, "", (), rights, (COMMONS,), is_new_org=True), survey, found)
 
 
 async def follow(first: Machine, machine: Machine, role: str = "writer") -> None:
-    """`hive invite --writer` or `--standby`, and `hive join --move --up`."""
-    text = (await first.call("invite", None, {"name": machine.name, role: True}))["invite"]
+    """`hive invite --region` with `--writer` or `--standby`, and `hive join --move --up`."""
+    survey = await _survey(machine)
+    arguments = {"name": machine.name, "region": survey["region"], role: True}
+    text = (await first.call("invite", None, arguments))["invite"]
 
     async def enrol(path: Path, agent: str) -> None:
         run = partial(
@@ -95,7 +104,7 @@ async def follow(first: Machine, machine: Machine, role: str = "writer") -> None
         )
         await trio.to_thread.run_sync(run)
 
-    await _move(machine, Offer.of(text), await _survey(machine), enrol)
+    await _move(machine, Offer.of(text), survey, enrol)
 
 
 async def join_and_move(founder: Machine, machine: Machine, text: str) -> None:
