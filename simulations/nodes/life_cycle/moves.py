@@ -159,15 +159,23 @@ class Moves:
             history = _words(page) | await self._texts(node, include_superseded=True)
             with suppress(NotFound):  # the node had nothing to move
                 await session.call(node, "originals_bundle")
+            barred = _markers(x for x in held if self._is_barred(node, x))
+            not_due = unsure | barred
             for promise, check, wrong in (
                 ("P11", "erased texts after a move", history & erased),
                 ("L1", "replaced texts after a move", listed - current - unsure),
-                ("P8", "texts lost in a move", current - listed - unsure),
-                ("P8", "queued texts lost in a move", unsent - history - reported - unsure),
+                ("P7", "texts outside their region after a move", history & barred),
+                ("P8", "texts lost in a move", current - listed - not_due),
+                ("P8", "queued texts lost in a move", unsent - history - reported - not_due),
             ):
                 session.expect(promise, node, check, sorted(wrong), [])
             check_inventory(session, node)
         session.report.counts["moved texts compared"] += len(erased | (current | unsent) - unsure)
+
+    def _is_barred(self, node: str, write: Write) -> bool:
+        """The policy of `RESTRICTED` precedes its first write, and moves with it."""
+        may_hold = self._session.deployment.may_hold(node, RESTRICTED)
+        return write.is_under(RESTRICTED) and not may_hold
 
     def _set_aside(self, stored: Model) -> Iterator[Write]:
         """The memories that a revocation, a fork or a failed commit may have split differently."""

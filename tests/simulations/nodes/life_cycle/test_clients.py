@@ -269,6 +269,12 @@ FOUND = {
         4 acme-1 policy in=acme/shared approval=supersede
         5 acme-1 forget of=1
         6 acme-1 restore-backup""",
+    "an organisation moves a namespace that only its second node's region may hold": """
+        0 acme-1 deploy shape=remote
+        1 acme-1 remember in=acme/shared
+        2 acme-2 remember in=acme/eu/notes
+        3 acme-1 settle
+        4 acme-1 move-org""",
     "a node joins without a governance log, after the node that it replaces was retired": """
         0 acme-1 deploy shape=standby writer=yes
         1 acme-1 remember in=acme/shared
