@@ -15,7 +15,7 @@ from hive.addresses import format_address
 from hive.api.admin.moving import Survey
 from hive.client.client import connect
 from hive.custody.passphrase import Passphrase
-from hive.errors import HiveError, StateError
+from hive.errors import HiveError, StateError, innermost
 from hive.federation.invites import OrgInvite, parse_invite
 from hive.memory.namespaces import COMMONS
 from hive.moving.plan import Offer, Plan
@@ -338,9 +338,7 @@ def _resumable() -> Iterator[None]:
     try:
         yield
     except (HiveError, BaseExceptionGroup) as raised:
-        error: BaseException = raised
-        while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
-            error = error.exceptions[0]
+        error = innermost(raised)
         if isinstance(error, HiveError):
             error.hint = f"{error.hint.rstrip('.')}. Nothing is lost: repeat the command to go on"
         raise error from None
