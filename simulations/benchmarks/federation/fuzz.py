@@ -61,7 +61,7 @@ BOUND: Final = f"commons/bound={REGION}"
 READY_S: Final = 30.0
 _VICTIM: Final = """
 import sys, pathlib, trio
-from hive.node import control
+from hive.server import control
 from hive.node.home import Home
 from hive.node.node import up
 from hive.protocol.limits.rate_limits import BudgetConfig, Budgets

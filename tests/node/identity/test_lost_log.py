@@ -14,6 +14,12 @@ LAPTOP = "acme-1"
 RULES = "refuse_credentials = true"
 
 
+@pytest.fixture(autouse=True)
+def damaged_log(monkeypatch):
+    """A restore in place loses the later log only if that cannot be read."""
+    monkeypatch.setattr("hive.protocol.certified_log.restoring.log_end", lambda reader: (-1, -1))
+
+
 async def add_policy_and_renew(world):
     """Afterwards the node's record names the policy's epoch."""
     await world.call(LAPTOP, "remember", text="Before the policy")

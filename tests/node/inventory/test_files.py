@@ -78,6 +78,9 @@ def test_everything_in_a_used_restored_and_moved_home_is_declared(company, tmp_p
     assert len(laptop.ask("subject", "cases")["cases"]) == 1
     assert undeclared(home) == []
 
+    (lifted := tmp_path / "lifted.toml").write_text('namespace = "home/jobs"\n')
+    laptop.ask("confirm-revocations", "--yes")
+    laptop.ask("policy", "propose", str(lifted), "--approve")  # a writer could not move its rules
     (home / "mine.txt").write_text("the user's")
     moved = laptop.type(*invited(company)[0], "--yes")
     assert moved.exit_code == 0, moved.stderr

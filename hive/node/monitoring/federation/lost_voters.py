@@ -19,17 +19,11 @@ NO_LOG_REMEDY: Final = (
     "This node has no copy of the governance log. Start a node that has one. If a restore or a "
     "revert has lost every copy, the root's holders run `hive governance enable`."
 )
-LONE_COPY_REMEDY: Final = (
-    "This home was restored or copied, and its original is the only voter. If it replaces the "
-    "original, run `hive confirm-revocations`, which gives it the vote."
-)
 
 
 def lease_remedy(node: Node, namespace: str, default: str) -> str:
     if not node.governance.is_enabled:
         return NO_LOG_REMEDY
-    if is_lone_copy_of_voter(node) and holds_root(node.trust, node.keyring):
-        return LONE_COPY_REMEDY
     return (_voter_remedy(node) or default) + _restored_issuer_remedy(node, namespace)
 
 
@@ -77,6 +71,8 @@ def _reset(node: Node) -> str:
     if root.threshold > 1:
         return f"Run `hive governance reset -o FILE`, for {root.threshold} of {holders} to sign."
     if holds_root(node.trust, node.keyring):
+        if is_lone_copy_of_voter(node):
+            return "Run `hive confirm-revocations` or `hive governance reset` here."
         return "Run `hive governance reset` here."
     return (
         f"A root holder ({holders}) must run `hive governance reset` on the node with its root "
