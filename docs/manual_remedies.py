@@ -34,6 +34,7 @@ MANUAL_REMEDIES: Final[Mapping[str, tuple[Code, ...]]] = {
         Code.REPLICATION_STALLED,
         Code.STANDBY_UNREACHED,
         Code.TCP_FALLBACK,
+        Code.TOKEN_REVOCATIONS_BLOCKED,
     ),
     "Repair or renew something outside hive": (
         Code.CUSTODY_TOKEN_EXPIRING,

@@ -1,6 +1,7 @@
 """What has ended leaves the listings, and a clock that is wrong by years destroys none of it."""
 
 import gc
+import sys
 import tracemalloc
 
 import pytest
@@ -12,6 +13,7 @@ from hive.importers.files import read
 from hive.importers.writing import Importer
 from hive.node.coordination import claim_names
 from hive.protocol.coordination import table
+from hive.store.import_index import ImportIndex
 from tests.support.node.node_world import eventually
 from tests.support.node.server_world import bearer, serving
 
@@ -109,6 +111,11 @@ def test_the_import_history_of_sources_that_are_gone_does_not_stay_in_memory(cli
             file.unlink()
 
     def history_bytes():
+        # A connection drops its references to closed cursors only after every 200 new ones.
+        for index in (x for x in gc.get_objects() if isinstance(x, ImportIndex) and x._db):
+            for _ in range(201):
+                index._db.cursor()
+        sys._clear_type_cache()  # it keeps the names of looked-up methods
         gc.collect()
         history_code = tracemalloc.Filter(True, "*/hive/*import*", all_frames=False)
         return sum(x.size for x in tracemalloc.take_snapshot().filter_traces([history_code]).traces)

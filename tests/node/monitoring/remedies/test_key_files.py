@@ -8,11 +8,9 @@ from pathlib import Path
 import pytest
 
 from hive.node.reporting.findings import Code
-from hive.node.standbys.service import Standbys
 from tests.cli.threaded_nodes import world as nodes  # noqa: F401
-from tests.node.standbys.test_revoked_tokens import restore_across_rotation
 from tests.support.node.remedies import HomeRemedy, Remedy, remedy_of, type_command
-from tests.support.node.shared_agents_world import FIRST, STANDBY, issue, promote_second, works
+from tests.support.node.shared_agents_world import FIRST, STANDBY
 
 pytestmark = pytest.mark.integration
 
@@ -89,19 +87,3 @@ async def test_a_standby_takes_its_lost_issuer_key_from_the_founders_keyring(wor
     remedy = await Remedy.of(world, STANDBY, Code.STANDBY_KEY_MISSING)
     await remedy.run("hive org standby", DIR=safe)
     await remedy.clears()
-
-
-@remedy_of(
-    Code.TOKEN_REVOCATIONS_BLOCKED, names=(FIRST, STANDBY), setup=promote_second, is_governed=False
-)
-async def test_a_standby_that_gets_no_revocations_is_invited_again(world):
-    token = await issue(world, FIRST, "bot")
-    with pytest.MonkeyPatch.context() as patch:
-        # Release 0.10 shares nothing with a standby that has an old issuer key.
-        patch.setattr(Standbys, "_exchange_of", lambda self, *kinds: self)
-        await restore_across_rotation(world)
-        remedy = await Remedy.of(world, STANDBY, Code.TOKEN_REVOCATIONS_BLOCKED)
-        invite = await remedy.run("hive invite", on=FIRST)
-        await remedy.run("hive join", INVITE=invite.strip())
-        await remedy.clears()
-        assert await works(world, STANDBY, token)
