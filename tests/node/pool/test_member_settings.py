@@ -45,16 +45,20 @@ def test_a_rollout_fails_no_call_whether_the_primary_is_first_or_last(in_pool, s
     ids=["refuse_credentials", "strict_interest", "residency"],
 )
 def test_a_write_is_refused_while_one_member_forbids_it(in_pool, settings, undone, error):
+    write = {"text": "Note", "namespace": "commons"}
+    if "refuse_credentials" in settings:  # `commons` always refuses them
+        write = {"text": CREDENTIAL, "namespace": "acme"}
+
     @in_pool
     async def _(world, primary, follower, other):
         await change(world, other, **settings)
         for name in POOL:
             with pytest.raises(error, match=r"credentials|strict interest|residency"):
-                await world.call(name, "remember", text=CREDENTIAL, namespace="commons")
+                await world.call(name, "remember", **write)
         await world.call(other, "remember", text="Allowed")
         await world.crash(other)
         await change(world, other, **undone)
-        await world.call(other, "remember", text=CREDENTIAL, namespace="commons")
+        await world.call(other, "remember", **write)
 
 
 def test_a_forwarded_write_uses_the_names_of_the_node_that_took_it(in_pool):

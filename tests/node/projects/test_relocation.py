@@ -120,6 +120,9 @@ def test_an_expiry_and_a_retention_period_end_every_copy(team):
         await bob.call(
             "policy_propose", source='namespace = "bell"\nretention_days = 3', approve=True
         )
+        await ann.call(  # without it, sharing is refused
+            "policy_propose", source='namespace = "acme"\nretention_days = 3', approve=True
+        )
         await come_to_rest(world)
         await bob.store("zqretained")
         await bob.store("zqbrief before", ttl_s=3_600)
