@@ -90,7 +90,7 @@ def test_a_text_that_is_erased_after_sharing_stays_out_of_all_namespaces(space, 
     for namespace in (private, shared):
         assert load(space, namespace, "Monday", heading=namespace)["forgotten"] == 1
     assert passages(space, shared) == ["Deploy on Monday", "Use tabs"]
-    assert passages(space, private) == []
+    assert {memory["namespace"] for memory in space.client.memories(prefix=private)} == {shared}
 
 
 def test_a_sync_follows_a_start_and_a_stop(space, private):
