@@ -128,10 +128,13 @@ def test_the_other_root_holders_remove_a_stolen_root_key(cli):  # noqa: F811
     run = []
 
     def follow_doctor():
-        (command,) = commands(printed(cli, "acme")["org_key_stolen"])
-        if command.startswith("org holders"):
-            run.append(command)
-            for home in ("bell", "acme"):
+        for home in ("bell", "acme"):
+            # A command that has just been completed would start another request.
+            if cli.nodes["acme"].trust.root.id != cli.nodes["bell"].trust.root.id:
+                return False
+            (command,) = commands(printed(cli, "acme")["org_key_stolen"])
+            if command.startswith("org holders"):
+                run.append(command)
                 cli.type(home, command)
         return command.startswith("org expel")
 
