@@ -56,7 +56,11 @@ def test_a_mark_is_due_only_if_it_spares_enough_checks(store):
     assert not marker.is_due(2 * STEP_COUNT, pending_count=1)
 
 
-@pytest.mark.parametrize("copy", [restore, pytest.param(salvage, marks=pytest.mark.integration)])
+def rebuild(damaged, fresh):
+    salvage(damaged, fresh, discarded=())
+
+
+@pytest.mark.parametrize("copy", [restore, pytest.param(rebuild, marks=pytest.mark.integration)])
 def test_a_restore_and_a_rebuild_invalidate_marks(store, tmp_path, copy):
     store.apply([PutMeta("mark", Marker(store, b"node").make(0).to_body())])
     back_up(store, tmp_path / "backup")
