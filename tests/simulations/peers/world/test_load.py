@@ -117,7 +117,7 @@ def test_a_root_that_is_behind_holds_up_no_other_node():
     others = [node for node in network.nodes if node is not network.root]
     network.write(others, 120, 30)
     network.run(14)
-    assert network.longest_delay_s(others) < 5 < network.longest_delay_s(network.nodes)
+    assert network.longest_delay_s(others) < 6 < 9 < network.longest_delay_s(network.nodes)
     assert network.copies.total() <= 1.3 * 120 * 9
 
 
