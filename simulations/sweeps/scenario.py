@@ -111,7 +111,7 @@ class WorldConfig:
     org_skew: int = 0
     cluster_skew: int = 0
     """If above 0, the sizes of organisations or clusters follow Zipf's law with this exponent."""
-    root_holders: int = KEY_COUNT_MAX
+    root_holders: int = 1
     """The first organisations, up to this many, hold a root key and attest freshness."""
     small_dht: bool = False
     """Shrinks the DHT's buckets, so that a node meets only some others, as in a larger network."""
@@ -425,7 +425,9 @@ def _check_fleet(file: _File, scenario: Scenario) -> None:
 
 def _check_whole_nodes(file: _File, scenario: Scenario) -> None:
     orgs = tuple(dict.fromkeys(name.partition("-")[0] for name in NODES))
-    world = WorldConfig(nodes=len(NODES), orgs=orgs)
+    # The built-in scenarios and saved cases of whole nodes name the highest number of root holders.
+    holder_count = KEY_COUNT_MAX if scenario.world.root_holders == KEY_COUNT_MAX else 1
+    world = WorldConfig(nodes=len(NODES), orgs=orgs, root_holders=holder_count)
     fixed = Scenario(name="", world=world, clients=scenario.clients)
     if refused := changed_settings(scenario, fixed):
         said = f"clients run on a fixed federation: whole nodes cannot model {', '.join(refused)}"

@@ -169,7 +169,7 @@ def measure(commit_count: int = 200, failover_count: int = 5) -> GovernanceRepor
 
 
 def _round_trips() -> tuple[float, float]:
-    world = scenario.WorldConfig(nodes=5, regions=("eu",), clusters=1, zones=1)
+    world = scenario.WorldConfig(nodes=5, regions=("eu",), clusters=1, zones=1, root_holders=2)
     case = trial.case_of(scenario.Scenario(name="latency", world=world), 0)
     leader, follower = round_trips(trial.Trial(case).world)
     return leader, follower

@@ -13,7 +13,7 @@ from simulations.sweeps.trial import Trial, case_of
 
 
 def started(settings):
-    trial = Trial(case_of(parse(f"[world]\n{settings}", "overload"), 1))
+    trial = Trial(case_of(parse(f"[world]\nroot_holders = 16\n{settings}", "overload"), 1))
     trial._start()
     advance(trial.world, 12)
     return trial.world

@@ -43,6 +43,7 @@ SMALL = """
 [world]
 nodes = 4
 orgs = ["acme", "bell"]
+root_holders = 16
 [phases]
 warm_s = 6
 inject_s = 20

@@ -25,6 +25,7 @@ THREE = """
 [world]
 nodes = 3
 orgs = ["acme", "bell", "corp"]
+root_holders = 16
 [users]
 writes = 0
 """

@@ -9,6 +9,7 @@ SMALL = """
 [world]
 nodes = 4
 orgs = ["acme", "bell"]
+root_holders = 16
 [phases]
 warm_s = 8
 inject_s = 12

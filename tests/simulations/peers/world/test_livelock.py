@@ -29,6 +29,7 @@ SMALL = """
 [world]
 nodes = 3
 orgs = ["acme", "bell"]
+root_holders = 16
 [phases]
 warm_s = 4
 inject_s = 12

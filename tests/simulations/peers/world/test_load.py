@@ -26,7 +26,9 @@ class Network:
     """A started world that records frames, refusals and when each node admits each delta."""
 
     def __init__(self, settings, alter=None):
-        trial = Trial(case_of(parse(f"[world]\n{settings}", "load"), 1), alter=alter)
+        trial = Trial(
+            case_of(parse(f"[world]\nroot_holders = 16\n{settings}", "load"), 1), alter=alter
+        )
         self.world = trial.world
         self.nodes = trial.world.nodes
         trial._start()
