@@ -10,17 +10,18 @@ from typing import TYPE_CHECKING, Any, Self, Unpack, cast
 
 import anyio
 
-from hive.api.aggregates.results import Aggregates, Budgets
 from hive.api.calls import results
 from hive.client import shapes, watching
 from hive.client.client import PAGE_COUNT, Client, connect
 from hive.client.faults import closed, closed_early, forked, silent
 from hive.client.graph import AsyncGraphMethods
 from hive.client.links import AsyncLink, require_signable
+from hive.client.methods import AsyncMethods
 from hive.client.pool import SocketPool
 from hive.client.positions import Positions
 from hive.client.requests import Token, credentials_for, is_url
 from hive.errors import HiveError
+from hive.graph.shapes import LinkView
 from hive.node.layout import control_socket
 from hive.paths import read_path
 
@@ -55,7 +56,7 @@ async def _signing(link: AsyncLink, key: Path | str) -> AsyncLink:
         raise
 
 
-class AsyncClient(AsyncGraphMethods):
+class AsyncClient(AsyncMethods, AsyncGraphMethods):
     """Takes the arguments of `connect`; use it in an `async with` block. Tasks may share it.
 
     Cancelling a call leaves the client usable, but a cancelled write may still complete.
@@ -152,109 +153,29 @@ class AsyncClient(AsyncGraphMethods):
             return await link.call(verb, arguments)
         raise silent()
 
-    async def remember(self, text: str, **more: Unpack[shapes.MemoryOptions]) -> results.Remembered:
-        """Stores a memory, or replaces the one with the same `key`; it is durable on return."""
-        return cast("results.Remembered", await self.call("remember", text=text, **more))
-
     async def remember_many(
-        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.BatchOptions]
+        self, items: Sequence[Mapping[str, Any]], **options: Unpack[shapes.RememberManyOptions]
     ) -> list[str]:
         """Stores up to 4,096 memories and returns their ids in order.
 
         After a `TransportError` some may be stored. With `once=True` the call is safe to repeat.
         """
-        done = await self.call("remember_many", items=list(items), **more)
+        done = await self.call("remember_many", items=list(items), **options)
         return list(done["ids"])
 
-    async def claim(self, name: str, **more: Unpack[shapes.ClaimOptions]) -> results.Claim:
-        """Claims a name for a time; raises `Conflict` while it is held."""
-        return cast("results.Claim", await self.call("claim", name=name, **more))
-
-    async def claim_renew(
-        self, name: str, fence: int, **more: Unpack[shapes.ClaimOptions]
-    ) -> results.Claim:
-        """Extends a claim; raises `Conflict` if it has ended."""
-        return cast("results.Claim", await self.call("claim_renew", name=name, fence=fence, **more))
-
-    async def claim_release(
-        self, name: str, fence: int, **more: Unpack[shapes.Place]
-    ) -> results.Claim:
-        """Ends a claim now; raises `Conflict` if it has ended."""
-        return cast(
-            "results.Claim", await self.call("claim_release", name=name, fence=fence, **more)
-        )
-
-    async def wait_durable(
-        self, ids: Sequence[str], **more: Unpack[shapes.WaitOptions]
-    ) -> results.WrittenIds:
-        """Waits again after `NotYetDurable`, or fetches storage receipts for earlier writes."""
-        return cast("results.WrittenIds", await self.call("wait_durable", ids=ids, **more))
-
-    async def recall(self, text: str, **more: Unpack[shapes.RecallOptions]) -> results.Recollection:
-        """Finds memories by meaning and by words, best first."""
-        return cast("results.Recollection", await self.call("recall", text=text, **more))
-
-    async def search(self, text: str, **more: Unpack[shapes.SearchOptions]) -> results.Recollection:
-        """Finds memories that contain every word of the query."""
-        return cast("results.Recollection", await self.call("search", text=text, **more))
-
-    async def get(
-        self, id: str | None = None, **more: Unpack[shapes.GetOptions]
-    ) -> results.Current:
-        """The current version of a memory, by id or `key`; raises `NotFound`."""
-        return cast("results.Current", await self.call("get", id=id, **more))
-
-    async def update(self, id: str, **more: Unpack[shapes.UpdateOptions]) -> results.Updated:
-        """Writes a new version with the given fields replaced."""
-        return cast("results.Updated", await self.call("update", id=id, **more))
-
-    async def history(
-        self, id: str | None = None, **more: Unpack[shapes.HistoryOptions]
-    ) -> results.Page:
-        """One page of a memory's versions, the current one first."""
-        return cast("results.Page", await self.call("history", id=id, **more))
-
     async def forget(
-        self, ids: Sequence[str] | None = None, **more: Unpack[shapes.ForgetKeyOptions]
+        self, ids: Sequence[str] | None = None, **options: Unpack[shapes.ForgetOptions]
     ) -> results.Forgotten:
         """Erases memories by id or `key`, with all their versions, on every node."""
         wanted = ids if isinstance(ids, str | None) else list(ids)  # the node rejects a bare string
-        return cast("results.Forgotten", await self.call("forget", ids=wanted, **more))
+        return cast("results.Forgotten", await self.call("forget", ids=wanted, **options))
 
-    async def forget_matching(
-        self, **more: Unpack[shapes.ForgetMatchingOptions]
-    ) -> results.ForgottenMatches:
-        """Erases the memories that match a filter; try `dry_run=True` first."""
-        return cast("results.ForgottenMatches", await self.call("forget_matching", **more))
-
-    async def aggregate(
-        self, namespace: str, text: str = "", **more: Unpack[shapes.AggregateOptions]
-    ) -> Aggregates:
-        """Noisy counts from another organisation. Spends budget, or raises `BudgetSpent`."""
-        return cast(
-            "Aggregates", await self.call("aggregate", namespace=namespace, text=text, **more)
-        )
-
-    async def aggregate_budget(self, namespace: str = "", **more: Unpack[shapes.Scoped]) -> Budgets:
-        """The grants of aggregates, and what is left of their budgets."""
-        return cast("Budgets", await self.call("aggregate_budget", namespace=namespace, **more))
-
-    async def taxonomy(self, **more: Unpack[shapes.TaxonomyOptions]) -> results.Taxonomy:
-        """The readable namespaces with their counts."""
-        return cast("results.Taxonomy", await self.call("taxonomy", **more))
-
-    async def capabilities(self, **more: Unpack[shapes.Acting]) -> results.Capabilities:
-        """What this node and caller can do now."""
-        return cast("results.Capabilities", await self.call("capabilities", **more))
-
-    async def changes(self, **more: Unpack[shapes.ChangesOptions]) -> results.Changes:
-        """Deltas that arrived after a cursor; waits up to `wait_s` for the first."""
-        return cast("results.Changes", await self.call("changes", **more))
-
-    async def watch(self, query: str = "", **more: Any) -> AsyncIterator[results.Change]:
+    async def watch(
+        self, query: str = "", **options: Unpack[shapes.ChangesOptions]
+    ) -> AsyncIterator[results.Change]:
         """`Client.watch`. It starts at the first iteration, unless it is given a `cursor`."""
-        arguments = {**more, "query": query}
-        positions = Positions(more.get("cursor"))
+        arguments = {**options, "query": query}
+        positions = Positions(options.get("cursor"))
         first = await self.call("changes", **positions.first_call(arguments))
         links = watching.links_of(await self._opened())
         pages = watching.follow_async(arguments, first, links, self._pause)
@@ -284,28 +205,39 @@ class AsyncClient(AsyncGraphMethods):
         if self._is_closed:
             raise closed_early()
 
-    async def list(self, **more: Unpack[shapes.ListOptions]) -> results.MemoryList:
-        """One page of memories, newest first."""
-        return cast("results.MemoryList", await self.call("list", **more))
-
-    async def memories(self, **more: Unpack[shapes.ListOptions]) -> AsyncIterator[results.Memory]:
+    async def memories(
+        self, **options: Unpack[shapes.ListOptions]
+    ) -> AsyncIterator[results.Memory]:
         """Iterates over every page of `list`; `count` is the page size."""
-        more.setdefault("count", PAGE_COUNT)
+        options.setdefault("count", PAGE_COUNT)
         while True:
-            page = await self.list(**more)
+            page = await self.list(**options)
             for memory in page["memories"]:
                 yield memory
             if not page["cursor"]:
                 return
-            more["cursor"] = page["cursor"]
-            more.pop("offset", None)
+            options["cursor"] = page["cursor"]
+            options.pop("offset", None)
+
+    async def links(self, **options: Unpack[shapes.KgLinksOptions]) -> AsyncIterator[LinkView]:
+        """Iterates over every page of `kg_links`; `count` is the page size."""
+        options.setdefault("count", PAGE_COUNT)
+        while True:
+            page = await self.kg_links(**options)
+            for link in page["links"]:
+                yield link
+            if not page["cursor"]:
+                return
+            options["cursor"] = page["cursor"]
 
     async def status(self) -> dict[str, Any]:
         """The node's status; for the operator only."""
         return await self.call("status")
 
-    def __getattr__(self, verb: str) -> Callable[..., Awaitable[dict[str, Any]]]:
-        """Any other operation, as a method that takes keyword arguments."""
-        if verb.startswith("_"):
-            raise AttributeError(verb)
-        return partial(self.call, verb)
+    if not TYPE_CHECKING:  # or a type checker would accept any misspelled method
+
+        def __getattr__(self, verb: str) -> Callable[..., Awaitable[dict[str, Any]]]:
+            """The operator's operations, as methods that take keyword arguments."""
+            if verb.startswith("_"):
+                raise AttributeError(verb)
+            return partial(self.call, verb)

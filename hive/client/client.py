@@ -11,16 +11,17 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, Unpack, cast
 
-from hive.api.aggregates.results import Aggregates, Budgets
 from hive.api.calls import results
 from hive.client import shapes, watching
 from hive.client.faults import forked
 from hive.client.graph import GraphMethods
 from hive.client.links import Link, require_signable
+from hive.client.methods import Methods
 from hive.client.positions import Positions
 from hive.client.remote import Remote
 from hive.client.requests import Credentials, Token, credentials_for, is_url
 from hive.errors import ConfigError, TransportError
+from hive.graph.shapes import LinkView
 from hive.node.layout import CONFIG_FILE, absent, control_socket
 from hive.node.starting import require_no_socket, wait_for_start
 from hive.paths import read_path
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
 PAGE_COUNT: Final = 256
 
 
-class Client(GraphMethods):
+class Client(Methods, GraphMethods):
     """What `connect` returns; use it in a `with` block. Threads may share it."""
 
     def __init__(self, link: Link) -> None:
@@ -66,103 +67,33 @@ class Client(GraphMethods):
         if os.getpid() != self._process:
             raise forked()
 
-    def remember(self, text: str, **more: Unpack[shapes.MemoryOptions]) -> results.Remembered:
-        """Stores a memory, or replaces the one with the same `key`; it is durable on return."""
-        return cast("results.Remembered", self.call("remember", text=text, **more))
-
     def remember_many(
-        self, items: Sequence[Mapping[str, Any]], **more: Unpack[shapes.BatchOptions]
+        self, items: Sequence[Mapping[str, Any]], **options: Unpack[shapes.RememberManyOptions]
     ) -> list[str]:
         """Stores up to 4,096 memories and returns their ids in order.
 
         After a `TransportError` some may be stored. With `once=True` the call is safe to repeat.
         """
-        done = self.call("remember_many", items=list(items), **more)
+        done = self.call("remember_many", items=list(items), **options)
         return list(done["ids"])
 
-    def claim(self, name: str, **more: Unpack[shapes.ClaimOptions]) -> results.Claim:
-        """Claims a name for a time; raises `Conflict` while it is held."""
-        return cast("results.Claim", self.call("claim", name=name, **more))
-
-    def claim_renew(
-        self, name: str, fence: int, **more: Unpack[shapes.ClaimOptions]
-    ) -> results.Claim:
-        """Extends a claim; raises `Conflict` if it has ended."""
-        return cast("results.Claim", self.call("claim_renew", name=name, fence=fence, **more))
-
-    def claim_release(self, name: str, fence: int, **more: Unpack[shapes.Place]) -> results.Claim:
-        """Ends a claim now; raises `Conflict` if it has ended."""
-        return cast("results.Claim", self.call("claim_release", name=name, fence=fence, **more))
-
-    def wait_durable(
-        self, ids: Sequence[str], **more: Unpack[shapes.WaitOptions]
-    ) -> results.WrittenIds:
-        """Waits again after `NotYetDurable`, or fetches storage receipts for earlier writes."""
-        return cast("results.WrittenIds", self.call("wait_durable", ids=ids, **more))
-
-    def recall(self, text: str, **more: Unpack[shapes.RecallOptions]) -> results.Recollection:
-        """Finds memories by meaning and by words, best first."""
-        return cast("results.Recollection", self.call("recall", text=text, **more))
-
-    def search(self, text: str, **more: Unpack[shapes.SearchOptions]) -> results.Recollection:
-        """Finds memories that contain every word of the query."""
-        return cast("results.Recollection", self.call("search", text=text, **more))
-
-    def get(self, id: str | None = None, **more: Unpack[shapes.GetOptions]) -> results.Current:
-        """The current version of a memory, by id or `key`; raises `NotFound`."""
-        return cast("results.Current", self.call("get", id=id, **more))
-
-    def update(self, id: str, **more: Unpack[shapes.UpdateOptions]) -> results.Updated:
-        """Writes a new version with the given fields replaced."""
-        return cast("results.Updated", self.call("update", id=id, **more))
-
-    def history(self, id: str | None = None, **more: Unpack[shapes.HistoryOptions]) -> results.Page:
-        """One page of a memory's versions, the current one first."""
-        return cast("results.Page", self.call("history", id=id, **more))
-
     def forget(
-        self, ids: Sequence[str] | None = None, **more: Unpack[shapes.ForgetKeyOptions]
+        self, ids: Sequence[str] | None = None, **options: Unpack[shapes.ForgetOptions]
     ) -> results.Forgotten:
         """Erases memories by id or `key`, with all their versions, on every node."""
         wanted = ids if isinstance(ids, str | None) else list(ids)  # the node rejects a bare string
-        return cast("results.Forgotten", self.call("forget", ids=wanted, **more))
+        return cast("results.Forgotten", self.call("forget", ids=wanted, **options))
 
-    def forget_matching(
-        self, **more: Unpack[shapes.ForgetMatchingOptions]
-    ) -> results.ForgottenMatches:
-        """Erases the memories that match a filter; try `dry_run=True` first."""
-        return cast("results.ForgottenMatches", self.call("forget_matching", **more))
-
-    def aggregate(
-        self, namespace: str, text: str = "", **more: Unpack[shapes.AggregateOptions]
-    ) -> Aggregates:
-        """Noisy counts from another organisation. Spends budget, or raises `BudgetSpent`."""
-        return cast("Aggregates", self.call("aggregate", namespace=namespace, text=text, **more))
-
-    def aggregate_budget(self, namespace: str = "", **more: Unpack[shapes.Scoped]) -> Budgets:
-        """The grants of aggregates, and what is left of their budgets."""
-        return cast("Budgets", self.call("aggregate_budget", namespace=namespace, **more))
-
-    def taxonomy(self, **more: Unpack[shapes.TaxonomyOptions]) -> results.Taxonomy:
-        """The readable namespaces with their counts."""
-        return cast("results.Taxonomy", self.call("taxonomy", **more))
-
-    def capabilities(self, **more: Unpack[shapes.Acting]) -> results.Capabilities:
-        """What this node and caller can do now."""
-        return cast("results.Capabilities", self.call("capabilities", **more))
-
-    def changes(self, **more: Unpack[shapes.ChangesOptions]) -> results.Changes:
-        """Deltas that arrived after a cursor; waits up to `wait_s` for the first."""
-        return cast("results.Changes", self.call("changes", **more))
-
-    def watch(self, query: str = "", **more: Any) -> Iterator[results.Change]:
+    def watch(
+        self, query: str = "", **options: Unpack[shapes.ChangesOptions]
+    ) -> Iterator[results.Change]:
         """The changes that match a query, `where` and `key_prefix`, from now on without end.
 
         It reconnects by itself, and raises the last error after ten minutes without the node.
         To continue after a change in another run, pass that change's `cursor`.
         """
-        arguments = {**more, "query": query}
-        positions = Positions(more.get("cursor"))
+        arguments = {**options, "query": query}
+        positions = Positions(options.get("cursor"))
         first = self.call("changes", **positions.first_call(arguments))
         pages = watching.follow(arguments, first, watching.links_of(self._link), self._closed)
         changes = (change for page in pages for change in positions.new_changes(page))
@@ -175,30 +106,38 @@ class Client(GraphMethods):
 
         return in_own_process()
 
-    def list(self, **more: Unpack[shapes.ListOptions]) -> results.MemoryList:
-        """One page of memories, newest first."""
-        return cast("results.MemoryList", self.call("list", **more))
-
-    def memories(self, **more: Unpack[shapes.ListOptions]) -> Iterator[results.Memory]:
+    def memories(self, **options: Unpack[shapes.ListOptions]) -> Iterator[results.Memory]:
         """Iterates over every page of `list`; `count` is the page size."""
-        more.setdefault("count", PAGE_COUNT)
+        options.setdefault("count", PAGE_COUNT)
         while True:
-            page = self.list(**more)
+            page = self.list(**options)
             yield from page["memories"]
             if not page["cursor"]:
                 return
-            more["cursor"] = page["cursor"]
-            more.pop("offset", None)
+            options["cursor"] = page["cursor"]
+            options.pop("offset", None)
+
+    def links(self, **options: Unpack[shapes.KgLinksOptions]) -> Iterator[LinkView]:
+        """Iterates over every page of `kg_links`; `count` is the page size."""
+        options.setdefault("count", PAGE_COUNT)
+        while True:
+            page = self.kg_links(**options)
+            yield from page["links"]
+            if not page["cursor"]:
+                return
+            options["cursor"] = page["cursor"]
 
     def status(self) -> dict[str, Any]:
         """The node's status; for the operator only."""
         return self.call("status")
 
-    def __getattr__(self, verb: str) -> Callable[..., dict[str, Any]]:
-        """Any other operation, as a method that takes keyword arguments."""
-        if verb.startswith("_"):
-            raise AttributeError(verb)
-        return partial(self.call, verb)
+    if not TYPE_CHECKING:  # or a type checker would accept any misspelled method
+
+        def __getattr__(self, verb: str) -> Callable[..., dict[str, Any]]:
+            """The operator's operations, as methods that take keyword arguments."""
+            if verb.startswith("_"):
+                raise AttributeError(verb)
+            return partial(self.call, verb)
 
 
 def connect(

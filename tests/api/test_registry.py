@@ -17,9 +17,9 @@ def test_operation_has_a_description_and_valid_schemas(name):
 
 
 @pytest.mark.parametrize("client", [Client, AsyncClient])
-@pytest.mark.parametrize("name", [name for name in operations() if name in vars(Client)])
+@pytest.mark.parametrize("name", [name for name, each in operations().items() if each.agents])
 def test_typed_client_method_offers_the_declared_arguments(client, name):
     offered = get_type_hints(getattr(client, name))
-    for options in get_args(offered.pop("more", None)):
+    for options in get_args(offered.pop("options", None)):
         offered |= get_type_hints(options)
     assert set(offered) - {"return"} == set(operations()[name].request_schema["properties"])

@@ -19,16 +19,11 @@ each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
 
 def test_generated_pages_are_current():
     # In a new process, because click caches a command's help option from its first use.
-    source = (
-        "import json, runpy; script = runpy.run_path('docs/generate.py'); "
-        "table = script['CLIENT_TABLE_FILE'].read_text(); "
-        "print(json.dumps([script['pages'](), table, script['client_table']()]))"
-    )
+    source = "import json, runpy; print(json.dumps(runpy.run_path('docs/generate.py')['pages']()))"
     output = subprocess.check_output([sys.executable, "-P", "-c", source], cwd=ROOT)
-    generated, table, expected_table = json.loads(output)
+    generated = json.loads(output)
     stale = [name for name, text in generated.items() if PAGES[ROOT / "docs" / name] != text]
     assert not stale, "run: python docs/generate.py"
-    assert table == expected_table, "run: python docs/generate.py"
 
 
 def test_a_layout_with_negative_values_is_signed():

@@ -22,12 +22,10 @@ from hive.trust.capability import RECALL
 Handler = Callable[..., Awaitable[Mapping[str, Any]]]
 H = TypeVar("H", bound=Handler)
 
-_AGENT: Final = compile_type(
-    Annotated[str | None, "The agent to act as. Only the operator may name another than itself."]
-)
-_ALLOW_BLOCKED: Final = compile_type(
-    Annotated[bool, "With `dry_run`: do not fail for a needed approval or an outage."]
-)
+_Agent = Annotated[
+    str | None, "The agent to act as. Only the operator may name another than itself."
+]
+_AllowBlocked = Annotated[bool, "With `dry_run`: do not fail for a needed approval or an outage."]
 _PLANNED: Final = frozenset({"cut_off_drop", "forget", "forget_matching", "link_many"})
 """The operations whose dry run also serves to plan the real call."""
 _ABOUT_OTHER_NODES: Final = frozenset(
@@ -134,46 +132,60 @@ class Operation:
         return names.pop() if self.agents and len(names) == 1 else ""
 
     @cached_property
-    def request(self) -> JsonType:
-        """The type of the arguments object."""
+    def argument_types(self) -> dict[str, Any]:
+        """The annotation of each argument: the handler's, and those that its kind of call adds."""
         hints = get_type_hints(self.handler, include_extras=True)
-        fields: dict[str, JsonType] = {}
-        required = []
+        types: dict[str, Any] = {}
         for each in self.parameters:
             if each.kind is each.VAR_KEYWORD:  # **options: Unpack[a TypedDict of optional keys]
-                fields |= _fields_of(get_args(hints[each.name])[0])
+                types |= _fields_of(get_args(hints[each.name])[0])
+            else:
+                types[each.name] = hints[each.name]
+        if self.place == "prefix":
+            types["namespace"] = Annotated[str | None, "Another name for `prefix`."]
+        elif self.confines_ids and not self.place:
+            types["namespace"] = Annotated[str | None, "Fail unless `id` is in it."]
+        if self.place or self.confines_ids:
+            types["scope_id"] = ScopeId
+        if self.agents and self.is_read:
+            types |= _fields_of(ReadOptions)
+        if self.outbox and self.is_write:
+            types |= _fields_of(Queueing)
+        if self.is_write and self.name.endswith("_many"):
+            types |= _fields_of(Dated)
+        if self.name in _PLANNED:
+            types["allow_blocked"] = _AllowBlocked
+        return types | ({"agent": _Agent} if self.agents else {})
+
+    @cached_property
+    def request(self) -> JsonType:
+        """The type of the arguments object."""
+        fields = {name: compile_type(hint) for name, hint in self.argument_types.items()}
+        required = []
+        for each in self.parameters:
+            if each.kind is each.VAR_KEYWORD:
                 continue
-            field = compile_type(hints[each.name])
             if each.default is each.empty:
                 required.append(each.name)
             elif each.default not in (None, ()):
-                field = replace(field, schema=field.schema | {"default": each.default})
-            fields[each.name] = field
-        if self.place == "prefix":
-            fields["namespace"] = compile_type(Annotated[str | None, "Another name for `prefix`."])
-        elif self.confines_ids and not self.place:
-            fields["namespace"] = compile_type(Annotated[str | None, "Fail unless `id` is in it."])
-        if self.place or self.confines_ids:
-            fields["scope_id"] = compile_type(ScopeId)
-        if self.agents and self.is_read:
-            fields |= _fields_of(ReadOptions)
-        if self.outbox and self.is_write:
-            fields |= _fields_of(Queueing)
-        if self.is_write and self.name.endswith("_many"):
-            fields |= _fields_of(Dated)
-        if self.name in _PLANNED:
-            fields["allow_blocked"] = _ALLOW_BLOCKED
-        return object_type(fields | ({"agent": _AGENT} if self.agents else {}), required)
+                field = fields[each.name]
+                fields[each.name] = replace(field, schema=field.schema | {"default": each.default})
+        return object_type(fields, required)
 
     @cached_property
-    def result(self) -> JsonType:
-        """The type of the result. It includes the warnings that the read gate can add."""
+    def result_type(self) -> Any:
+        """The annotation of the result. It includes the warnings that the read gate can add."""
         hint = get_type_hints(self.handler, include_extras=True)["return"]
         has_dry_run = any(each.name == "dry_run" for each in self.parameters)
         may_warn = self.returns_data or self.reports_on_other_nodes or has_dry_run
         if may_warn and is_typeddict(hint) and "warnings" not in hint.__annotations__:
-            hint = new_class(hint.__name__, (hint, Warned))
-        return compile_type(hint)
+            return new_class(hint.__name__, (hint, Warned))
+        return hint
+
+    @cached_property
+    def result(self) -> JsonType:
+        """The type of the result."""
+        return compile_type(self.result_type)
 
     @property
     def request_schema(self) -> Schema:
@@ -210,9 +222,8 @@ async def validate(operation: Operation, arguments: object) -> None:
         await trio.to_thread.run_sync(operation.validate, arguments)
 
 
-def _fields_of(options: type) -> dict[str, JsonType]:
-    hints = get_type_hints(options, include_extras=True)
-    return {name: compile_type(hint) for name, hint in hints.items()}
+def _fields_of(options: type) -> dict[str, Any]:
+    return get_type_hints(options, include_extras=True)
 
 
 DECLARED: Final[dict[str, Operation]] = {}
