@@ -5,13 +5,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from hive.node import clocks, listener
 from hive.node.network.links import LinkConfig
-from hive.wire.clock import MILLISECOND_US
+from hive.node.peer_settings import peer_config
+from hive.protocol.settings.reconciliation import ReconciliationConfig
+from hive.wire.clock import HOUR_US, MILLISECOND_US
 from tests.support.node.node_world import (
     Living,
     Skew,
@@ -25,7 +28,7 @@ from tests.support.node.node_world import (
 from tests.support.transport.inspection import accepted_count
 
 STEP_MS = 5_000
-ROUND_COUNT = 4
+ROUND_COUNT = 2
 
 
 @pytest.fixture(autouse=True)
@@ -44,7 +47,15 @@ async def until_at_rest(nodes: Sequence[Living]) -> None:
     await until(lambda: is_at_rest(nodes), "no stream is left")
 
 
-def test_a_write_on_a_resting_link_is_delivered_at_once(tmp_path: Path) -> None:
+def test_a_write_on_a_resting_link_is_delivered_at_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """No periodic comparison is due during the test, so the write itself must wake the link."""
+    hourly = ReconciliationConfig(round_interval_us=HOUR_US, round_rest_us=HOUR_US)
+    monkeypatch.setattr(
+        "hive.node.assembly.peer.peer_config",
+        lambda settings: replace(peer_config(settings), reconciliation=hourly),
+    )
     realm = found(tmp_path, ("acme", "bell"))
 
     async def main() -> None:
@@ -62,10 +73,6 @@ def test_a_write_on_a_resting_link_is_delivered_at_once(tmp_path: Path) -> None:
                 )
                 told = await writer.call("remember", text=f"otter {number}", namespace="commons")
                 await until(lambda: reader.holds(told["id"]), "it is there")  # noqa: B023
-            await until_at_rest(nodes)
-            # A periodic comparison can overtake a push. Without pushes it would bring every write.
-            for each in nodes:
-                assert each.node.metrics.counts["deltas_reconciled"] < ROUND_COUNT
 
     run(main)
 
