@@ -13,12 +13,17 @@ from typing import Any, Final
 
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
+from .link_usage import ALL, LinkUsage
 from .runs.statistics import number, percentile
 
 INTERVAL_COUNT_MAX: Final = 60
 KINDS_SHOWN: Final = 6
 NODE_DOWN: Final = "node_down"
 """The reason for a write whose node was not running, or stopped before it answered."""
+PRIVATE: Final = "private"
+SHARED: Final = "shared"
+SCOPES: Final = (PRIVATE, SHARED)
+"""A private write goes to a namespace of the writer's own organisation."""
 CAUSES: Final = {
     "revoked": "a revocation of its author or node cut it off",
     "copies_lost": "every copy was lost first, with its disk or node",
@@ -54,6 +59,25 @@ class WriteResult:
     """Whether its author had not yet written to the namespace."""
     cause: str = ""
     """For an undelivered write, one of `CAUSES`."""
+    scope: str = ""
+    """One of `SCOPES`, or empty if it is unknown."""
+
+
+@dataclass(frozen=True, slots=True)
+class CatchUp:
+    """How a restarted node fetched the writes that it had missed."""
+
+    write_count: int
+    time_us: int | None
+    """From its start until it had stored them all. None if the run ended first."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeSample:
+    """How much a node counts in a mean."""
+
+    weight: float
+    running_s: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,8 +117,10 @@ class Measurements:
     """By node name, what it sent during `duration_us`. The signatures cover the same time."""
     signatures_made_per_node: Mapping[str, int] | None = None
     signatures_verified_per_node: Mapping[str, int] | None = None
-    bytes_by_kind: Mapping[str, int] | None = None
-    """What all nodes together sent, by kind of frame or datagram."""
+    samples: Mapping[str, NodeSample] | None = None
+    """By node name. Without them, every node counts once and for the whole duration."""
+    links: LinkUsage | None = None
+    catch_ups: Sequence[CatchUp] = ()
     copies_per_delivery: float | None = None
     """How often a node that stored a write received it, on average."""
 
@@ -106,24 +132,44 @@ class Measurements:
             for key, is_first in (("first", True), ("later", False)):
                 if part := _delivery([each for each in self.writes if each.is_first == is_first]):
                     data["delivery"][key] = part
+            for scope in SCOPES:
+                if writes := [write for write in self.writes if write.scope == scope]:
+                    data[scope] = _summary_of_writes(writes) | _refusal_span(writes)
             if undelivered := [write for write in self.writes if write.is_undelivered]:
                 data["undelivered"] = [
                     {"at_s": write.at_us / SECOND_US, "cause": write.cause} for write in undelivered
                 ]
         if self.revocations:
             data["revocations"] = _spread(self.revocations)
+        if self.catch_ups:
+            data["catch_up"] = _summary_of_catch_ups(self.catch_ups)
         if self.converged_us is not None:
             data["converged_s"] = self.converged_us / SECOND_US
         for key in _PER_NODE:
             if self.duration_us and (counts := getattr(self, key)):
-                data[key] = _rates(counts, data["duration_s"])
-        if self.duration_us and self.bytes_by_kind and self.bytes_per_node:
-            node_seconds = len(self.bytes_per_node) * data["duration_s"]
-            kinds = Counter(self.bytes_by_kind).most_common()
-            data["bytes_by_kind_per_s"] = {kind: size / node_seconds for kind, size in kinds}
+                data[key] = self._rates(counts)
+        if self.links and (links := self.links.to_plain()):
+            data["links"] = links
+            kinds = links[ALL]["sent"]["by_kind"]
+            data["bytes_by_kind_per_s"] = {
+                kind: rate["mean_per_s"] for kind, rate in kinds.items() if rate.get("mean_per_s")
+            }
         if self.copies_per_delivery is not None:
             data["copies_per_delivery"] = self.copies_per_delivery
         return data | {"timeline": self._timeline()}
+
+    def _rates(self, counts: Mapping[str, int]) -> dict[str, Any]:
+        """The mean leaves out the time in which nodes were stopped."""
+        seconds = self.duration_us / SECOND_US
+        samples = self.samples or dict.fromkeys(counts, NodeSample(1, seconds))
+        total = sum(samples[name].weight * count for name, count in counts.items())
+        node_seconds = sum(samples[name].weight * samples[name].running_s for name in counts)
+        busiest = max(counts, key=counts.__getitem__)
+        return {
+            "mean_per_s": total / node_seconds if node_seconds else 0.0,
+            "max_per_s": counts[busiest] / seconds,
+            "busiest": busiest,
+        }
 
     def _timeline(self) -> dict[str, Any]:
         """The faults, and the writes by the interval in which they were sent."""
@@ -141,6 +187,7 @@ class Measurements:
                 }
                 for span in sorted(set(self.faults))
             ],
+            **({"links": self.links.timeline(INTERVAL_COUNT_MAX)} if self.links else {}),
             "intervals": [
                 {"at_s": index * step_s, **_summary_of_writes(writes)}
                 for index, writes in sorted(intervals.items())
@@ -191,12 +238,20 @@ def _percentiles(times_us: list[int]) -> dict[str, float]:
     return {key: percentile(times_us, rank) / MILLISECOND_US for key, rank in ranks.items()}
 
 
-def _rates(counts: Mapping[str, int], seconds: float) -> dict[str, Any]:
-    busiest = max(counts, key=counts.__getitem__)
+def _refusal_span(writes: Sequence[WriteResult]) -> dict[str, float]:
+    """When running nodes refused their first and their last write."""
+    times_s = [write.at_us / SECOND_US for write in writes if write.refusal not in ("", NODE_DOWN)]
+    return {"first_refused_s": min(times_s), "last_refused_s": max(times_s)} if times_s else {}
+
+
+def _summary_of_catch_ups(catch_ups: Sequence[CatchUp]) -> dict[str, Any]:
+    times_us = [catch_up.time_us for catch_up in catch_ups if catch_up.time_us is not None]
+    ranks = {"p50_s": 50, "p99_s": 99, "max_s": 100} if times_us else {}
     return {
-        "mean_per_s": sum(counts.values()) / len(counts) / seconds,
-        "max_per_s": counts[busiest] / seconds,
-        "busiest": busiest,
+        "timed": len(times_us),
+        "unfinished": len(catch_ups) - len(times_us),
+        "missed_writes_max": max(catch_up.write_count for catch_up in catch_ups),
+        **{key: percentile(times_us, rank) / SECOND_US for key, rank in ranks.items()},
     }
 
 

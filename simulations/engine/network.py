@@ -7,6 +7,7 @@ ordered and reliable: loss delays a frame, and an unreachable destination breaks
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
@@ -80,6 +81,8 @@ class Network:
         self.topology = topology
         self.sent_bytes: dict[int, int] = defaultdict(int)
         """By entity, including headers and lost packets."""
+        self.on_send: Callable[[Packet], None] | None = None
+        """Called with each packet, once its arrival is decided."""
         self._seed = seed
         self._spread_ppm = config.spread_ppm
         self._uplink = config.uplink_bytes_per_second
@@ -123,6 +126,8 @@ class Network:
         at_us = self._arrival_us(source, destination, size, now_us)
         packet = Packet(source, destination, size, now_us, at_us, False)
         self._apply_faults(packet)
+        if self.on_send is not None:
+            self.on_send(packet)
         return packet
 
     def frame(self, source: int, destination: int, bytes_count: int, now_us: int) -> Packet:
@@ -133,6 +138,8 @@ class Network:
         self._apply_faults(packet)
         link = (source, destination)
         packet.at_us = self._last_us[link] = max(packet.at_us, self._last_us.get(link, 0))
+        if self.on_send is not None:
+            self.on_send(packet)
         return packet
 
     def _arrival_us(self, source: int, destination: int, size: int, now_us: int) -> int:

@@ -9,9 +9,10 @@ from typing import Final
 
 from hive.protocol.ports import PutDelta, PutRun, Write
 
-from .measurements import RevocationResult, WriteResult
+from .measurements import CatchUp, RevocationResult, WriteResult
 
 NO_ANSWER: Final = "no_answer"
+AWAITED_CAUSES: Final = ("holder_down", "in_transit")
 
 
 @dataclass(slots=True)
@@ -25,6 +26,8 @@ class TrackedWrite:
     refusal: str = NO_ANSWER
     last_id: bytes = b""
     """Of its deltas, which a holder stores in order. Empty if the answer named none."""
+    scope: str = ""
+    """One of `SCOPES`, or empty if it is unknown."""
 
     def accept(self, last_id: bytes) -> None:
         self.refusal, self.last_id = "", last_id
@@ -84,11 +87,31 @@ class WriteTracker:
                     is_undelivered=bool(missing),
                     cause=self._cause_of(write, missing) if missing else "",
                     is_first=log not in logs,
+                    scope=write.scope,
                 )
             )
             if not write.refusal:
                 logs.add(log)
         return results
+
+    def catch_ups(self) -> list[CatchUp]:
+        """For each start of a node, how it fetched the earlier writes that it had missed.
+
+        A write that can no longer arrive, such as a revoked one, is not waited for.
+        """
+        missed: dict[tuple[int, int], list[int | None]] = defaultdict(list)
+        for write in self.writes:
+            arrivals_us, missing = self._arrivals_us[write.last_id], self._missing(write)
+            is_awaited = bool(missing) and self._cause_of(write, missing) in AWAITED_CAUSES
+            for node in self._receivers(write):
+                stored_us = arrivals_us.get(node)
+                if stored_us is None and not is_awaited:
+                    continue
+                starts_us = self._starts_us[node]
+                before = [at_us for at_us in starts_us if stored_us is None or at_us <= stored_us]
+                if before and before[-1] > write.at_us:
+                    missed[node, before[-1]].append(stored_us)
+        return [_catch_up(start_us, stored_us) for (_, start_us), stored_us in missed.items()]
 
     def spread(self, arrivals_us: Mapping[int, int], nodes: Sequence[int]) -> RevocationResult:
         """The result of a revocation for these nodes. Its first arrival is at its issuer."""
@@ -123,3 +146,8 @@ class WriteTracker:
             if not self._has_restarted(node, write.at_us, arrivals_us[node])
         )
         return max(times_us, default=None)
+
+
+def _catch_up(start_us: int, stored_us: Sequence[int | None]) -> CatchUp:
+    times_us = [at_us - start_us for at_us in stored_us if at_us is not None]
+    return CatchUp(len(stored_us), max(times_us) if len(times_us) == len(stored_us) else None)

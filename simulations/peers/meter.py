@@ -13,12 +13,21 @@ from hive.protocol.peer import Peer
 from hive.protocol.ports import PutRecord, Write
 from hive.wire.ids import DeltaId, PeerId
 
-from ..engine.measurements import NODE_DOWN, FaultSpan, Measurements, RevocationResult
+from ..engine.measurements import (
+    NODE_DOWN,
+    PRIVATE,
+    SHARED,
+    FaultSpan,
+    Measurements,
+    NodeSample,
+    RevocationResult,
+)
 from ..engine.write_tracker import TrackedWrite, WriteTracker
 from .invariants.guarantees import Guarantees
+from .link_meter import LinkMeter
 from .world.nodes import Node
 from .world.simulation import World
-from .world.traffic import OTHER, delta_ids_in
+from .world.traffic import delta_ids_in
 
 
 class _Totals(NamedTuple):
@@ -28,7 +37,6 @@ class _Totals(NamedTuple):
     sent_bytes: list[int]
     signed: list[int]
     verified: list[int]
-    bytes_by_kind: Counter[str]
 
 
 class Meter:
@@ -45,6 +53,7 @@ class Meter:
         """By node number and request."""
         self._first: _Totals | None = None
         self._last: _Totals | None = None
+        self._links: LinkMeter | None = None
         self._copies: Counter[bytes] = Counter()
         world.listeners.append(self)
         world.watchers.append(self)
@@ -53,21 +62,39 @@ class Meter:
 
     def begin(self) -> None:
         self._first = self._totals()
+        self._links = LinkMeter(self._world)
+
+    def end_second(self) -> None:
+        """Must be called after each virtual second, until `stop_traffic`."""
+        if self._links:
+            self._links.end_second()
 
     def end(self) -> None:
         self._last = self._totals()
+        if self._links:
+            self._links.end_inject_phase()
 
-    def missed_write(self, node: Node) -> None:
+    def stop_traffic(self) -> None:
+        """Ends the measurement of peaks, which continues while the nodes converge."""
+        if self._links:
+            self._links.stop()
+
+    def missed_write(self, node: Node, namespace: str) -> None:
         """Counts a write that a user could not send, because the node is down."""
         if self._first and not self._last:
-            write = TrackedWrite(self._world.now_us, node.number, b"", "", NODE_DOWN)
-            self.tracker.writes.append(write)
+            self._track(node, b"", namespace).refusal = NODE_DOWN
+
+    def _track(self, node: Node, author: bytes, namespace: str) -> TrackedWrite:
+        scope = PRIVATE if namespace.partition("/")[0] == node.identity.org else SHARED
+        write = TrackedWrite(self._world.now_us, node.number, author, namespace, scope=scope)
+        self.tracker.writes.append(write)
+        return write
 
     def measurements(
         self, faults: Sequence[FaultSpan], converged_us: int | None, revoked: Iterable[int] = ()
     ) -> Measurements | None:
         """None if the run ended before `begin`. The agents of the nodes `revoked` were due."""
-        if self._first is None:
+        if self._first is None or self._links is None:
             return None
         first, last = self._first, self._last or self._totals()
         return Measurements(
@@ -79,7 +106,12 @@ class Meter:
             bytes_per_node=self._by_name(first.sent_bytes, last.sent_bytes),
             signatures_made_per_node=self._by_name(first.signed, last.signed),
             signatures_verified_per_node=self._by_name(first.verified, last.verified),
-            bytes_by_kind=last.bytes_by_kind - first.bytes_by_kind,
+            samples={
+                _name_of(node): NodeSample(node.weight, self._links.running_s[node.number])
+                for node in self._world.nodes
+            },
+            links=self._links.usage,
+            catch_ups=self.tracker.catch_ups(),
             copies_per_delivery=self._copies_per_delivery(),
         )
 
@@ -104,20 +136,17 @@ class Meter:
 
     def _totals(self) -> _Totals:
         world = self._world
-        by_kind = world.bytes_by_kind.copy()
-        by_kind[OTHER] += sum(world.network.sent_bytes.values()) - by_kind.total()
         return _Totals(
             world.now_us,
             [world.network.sent_bytes[node.number] for node in world.nodes],
             [node.signed_count for node in world.nodes],
             [node.verified_count for node in world.nodes],
-            by_kind,
         )
 
     def _by_name(self, first: list[int], last: list[int]) -> dict[str, int]:
         """Leaves out nodes that were added after `begin`."""
         return {
-            f"{node.identity.name} ({node.identity.org}, {node.identity.region})": after - before
+            _name_of(node): after - before
             for node, before, after in zip(self._world.nodes, first, last, strict=False)
         }
 
@@ -138,8 +167,7 @@ class Meter:
         if not self._first or self._last or not isinstance(command, Author):
             return
         if any(draft.kind == Kind.MEMORY for draft in command.drafts):
-            write = TrackedWrite(self._world.now_us, node.number, command.agent, command.namespace)
-            self.tracker.writes.append(write)
+            write = self._track(node, command.agent, command.namespace)
             self._unanswered.setdefault(node.number, {})[request] = write
 
     def delivered(self, node: Node, sender: PeerId, payload: bytes) -> None:
@@ -174,3 +202,7 @@ class Meter:
 
     def failed(self, node: Node, event: ev.Event, error: Exception) -> None:
         """See `Watcher`."""
+
+
+def _name_of(node: Node) -> str:
+    return f"{node.identity.name} ({node.identity.org}, {node.identity.region})"

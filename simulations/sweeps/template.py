@@ -93,6 +93,7 @@ COMMENTS: Final[dict[str, str]] = {
     "users.new_agent_percent": "The share of writes that are the first of a new agent.",
     "users.shared_namespaces": "The shared writes take this many namespaces in turn.",
     "users.batch_count_max": "Most memories in one write.",
+    "users.memory_bytes": "The size of each memory's text, up to 65536. 0: about 16 bytes.",
     "users.forgets": "Commands that forget one of the agent's own memories.",
     "users.recalls": "Local recalls.",
     "users.revokes": "Agents that their issuer revokes.",

@@ -437,12 +437,14 @@ class Trial:
         left = self._is_unsettled()
         while left and world.now_us < healed_us + phases.converge_s * SECOND_US:
             world.run(world.now_us + SECOND_US)
+            self.meter.end_second()
             if self._should_stop():
                 return None
             on_second(world.now_us)
             if world.now_us == healed_us + REVOKED_WITHIN_US:
                 self.promises.expect_revocations()
             left = self._is_unsettled()
+        self.meter.stop_traffic()
         converged_us = None if left else world.now_us - healed_us
         if self.years is not None and not left and not self.years.run():
             return None
@@ -469,6 +471,7 @@ class Trial:
             self._second += 1
             world.run(self._second * SECOND_US)
             self._on_progress()
+            self.meter.end_second()
             if self._second == phases.warm_s:
                 self.meter.begin()
             elif self._second == phases.warm_s + phases.inject_s:
@@ -556,7 +559,7 @@ class Trial:
             if not node.is_up or not node.may_author:
                 self.world.note("deed at a node that is down")
                 if isinstance(deed, Remember):
-                    self.meter.missed_write(node)
+                    self.meter.missed_write(node, deed.namespace_at(node))
                 return
             if isinstance(deed, RememberAsNewAgent):
                 self.promises.truth.learn_agent(deed.agent(self.world, node), node)

@@ -108,6 +108,8 @@ class Node:
     boot: int = 0
     versions: Versions = OWN
     may_author: bool = True
+    weight: float = 1.0
+    """How many nodes this one stands for in the means of a run. Peaks cover every node."""
     troubles: list[ActiveFault] = field(default_factory=list)
 
     # The CPU: the time that each event takes, and the events that wait for it.

@@ -9,7 +9,6 @@ A watcher sees durable writes, replies, reports and exceptions. A node that rais
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, Protocol
@@ -45,7 +44,6 @@ from .nodes import Custody, Identity, Machine, Node
 from .ports import ports_without_node
 from .recall import answer_recall
 from .signatures import InlineChecks, SignatureCache
-from .traffic import kind_of
 
 VERIFY_US: Final = 60
 SIGN_US: Final = 25
@@ -121,7 +119,8 @@ class World:
         self.inline_checks = InlineChecks()
         self.watchers: list[Watcher] = []
         self.listeners: list[Listener] = []
-        self.bytes_by_kind: Counter[str] = Counter()
+        self.performing: ev.Effect | None = None
+        """The effect that causes the packets which are being sent, if a peer asked for them."""
         self.wraps: dict[int, Wrap] = {}
         self.on_start: list[Callable[[Peer, Node], None]] = []
         """Called with each new peer before it recovers."""
@@ -492,10 +491,9 @@ class World:
                     watcher.told(node, effect)
 
     def _perform_on_links(self, node: Node, effect: ev.Effect) -> bool:
-        before = self.network.sent_bytes[node.number]
+        self.performing = effect
         is_performed = self.links.perform(node, effect)
-        if size := self.network.sent_bytes[node.number] - before:
-            self.bytes_by_kind[kind_of(effect)] += size
+        self.performing = None
         return is_performed
 
     # User requests.

@@ -25,7 +25,7 @@ _DATAGRAMS: Final = {
 _WITH_DELTAS: Final[dict[str, type[Push | Deltas]]] = {Push.LABEL: Push, Deltas.LABEL: Deltas}
 
 
-def kind_of(effect: ev.Effect) -> str:
+def kind_of(effect: ev.Effect | None) -> str:
     """A frame's label, or the protocol of a datagram."""
     if isinstance(effect, ev.SendDatagram) and effect.kind != ev.SMALL_TALK:
         return _DATAGRAMS.get(effect.kind, OTHER)

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.memory.deltas.authoring import Draft
-from hive.memory.deltas.bodies import ForgetBody, MemoryBody
+from hive.memory.deltas.bodies import TEXT_BYTES_MAX, ForgetBody, MemoryBody
 from hive.memory.deltas.delta import Kind
 from hive.protocol.commands import AdmitRecords, Author, Authored, Recall
 from hive.trust.envelope import Signed
@@ -54,20 +54,28 @@ class Remember(UserAction):
     is_common: bool = True
     namespace: str = ""
     """If set, this namespace is used, whatever `is_common` says."""
+    text_bytes: int = 0
+    """A shorter text is padded to this size."""
+
+    def __post_init__(self) -> None:
+        if self.text_bytes > TEXT_BYTES_MAX:
+            raise ConfigError(f"text_bytes must be at most {TEXT_BYTES_MAX}")
+
+    def namespace_at(self, node: Node) -> str:
+        return self.namespace or _namespace(node, self.is_common)
 
     def do(self, world: World, node: Node) -> None:
         self._write(world, node, _agent(node))
 
     def _write(self, world: World, node: Node, agent: Inception) -> None:
         texts = [
-            f"{WORDS[(self.number + n) % len(WORDS)]} note {self.number}.{n}"
+            f"{WORDS[(self.number + n) % len(WORDS)]} note {self.number}.{n}".ljust(self.text_bytes)
             for n in range(self.count)
         ]
         drafts = tuple(
             Draft(Kind.MEMORY, MemoryBody(_salt(text), text, "test", (), 0, 0)) for text in texts
         )
-        namespace = self.namespace or _namespace(node, self.is_common)
-        world.ask(node, Author(agent, namespace, drafts))
+        world.ask(node, Author(agent, self.namespace_at(node), drafts))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -173,6 +181,8 @@ class UserConfig:
     """The writes to the commons take this many namespaces in turn."""
     batch_count_max: int = 4
     """The most texts in one command."""
+    memory_bytes: int = 0
+    """The size of each text. A text has at least the 15 to 20 bytes that make it unique."""
     forget_count: int = 3
     recall_count: int = 3
     """Commands to forget one of the agent's own memories, and to recall."""
@@ -189,6 +199,9 @@ class UserConfig:
                 )
         if self.batch_count_max < 1:
             raise ConfigError("batch_count_max must be at least 1")
+        if not 0 <= self.memory_bytes <= TEXT_BYTES_MAX:
+            hint = "this is the size of one memory's text, which hive limits"
+            raise ConfigError(f"memory_bytes must be between 0 and {TEXT_BYTES_MAX}", hint=hint)
         if not 0 <= self.write_rate <= WRITE_RATE_MAX:
             hint = "this is the number of writes per second in the whole federation"
             raise ConfigError(f"write_rate must be between 0 and {WRITE_RATE_MAX}", hint=hint)
@@ -234,6 +247,7 @@ def draw_user_actions(
             number=number,
             count=1 + stream.below(config.batch_count_max),
             is_common=stream.below(shared.denominator) < shared.numerator,
+            text_bytes=config.memory_bytes,
         )
         for number in range(config.writes_in(last_us - first_us))
     ]
