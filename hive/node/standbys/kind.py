@@ -56,9 +56,9 @@ class Kind(ABC):
         at each comparison.
         """
 
-    def admits(self, peer: Chain, row: Row) -> bool:
-        """Whether this peer may add the row. `merge` gets no other rows."""
-        return True
+    async def admitted(self, peer: Chain, rows: list[Row]) -> list[Row]:
+        """Those that this peer may add. `merge` gets no other rows. Raises a `HiveError`."""
+        return rows
 
     def saved_rows(self, saved: SavedNode) -> Iterable[Row]:
         """The rows of a lost node, without their `namespaces`. Only a history has any."""

@@ -194,9 +194,9 @@ class Replica:
             return False
         rows = [Row(*fields) for fields in page.rows]
         rows = [row for row in rows if self._may_exchange(peer, row.namespaces)]
-        rows = [row for row in rows if kind.admits(peer, row)]
         async with self._merging[kind.name]:
             try:
+                rows = await kind.admitted(peer, rows)
                 await admit_all(self._admit, page.records)
                 if rows:
                     await kind.merge(rows)

@@ -14,7 +14,6 @@ import trio
 
 from hive.batches import batched
 from hive.errors import HiveError, NotPermitted
-from hive.federation.file import current_issuers
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.facades.all import Facades
 from hive.node.identity.agent_directory import AgentDirectory
@@ -23,14 +22,14 @@ from hive.node.issuer.standby import STANDBY_META
 from hive.node.reporting.logs import Log
 from hive.node.standbys.agents.identities import SharedRecords
 from hive.node.standbys.channel import Admit, Session
+from hive.node.standbys.issuer_proof import proof_subject, proves_issuer_key
 from hive.node.standbys.messages import AgentReport, IssuerProof
 from hive.node.standbys.replica import PAGE_BYTES, RecordBundle, admit_all
 from hive.node.standbys.rounds import Rounds
 from hive.node.standbys.service import Standbys
 from hive.node.trust import signing
-from hive.trust.crypto.keys import verify
 from hive.trust.identity.standbys import is_under_current_issuer_key
-from hive.wire.ids import Digest, PeerId, RecordId, digest
+from hive.wire.ids import PeerId, RecordId
 
 AGENTS_PER_REPORT: Final = 250
 REPEAT_S: Final = 6 * 3_600
@@ -82,7 +81,8 @@ class AgentReports:
     async def _answer_proof(self, session: Session, untrusted: bytes) -> IssuerProof:
         if not self._takes_reports() or (issuer := self._issuer.issuer()) is None:
             return IssuerProof()
-        return IssuerProof(await signing.run(issuer[1].sign, IssuerProof.LABEL, _subject(session)))
+        subject = proof_subject(session)
+        return IssuerProof(await signing.run(issuer[1].sign, IssuerProof.LABEL, subject))
 
     async def _answer_report(self, session: Session, untrusted: bytes) -> AgentReport:
         if not self._takes_reports():
@@ -178,12 +178,7 @@ class AgentReports:
     async def _connect(self, route: str) -> Session:
         """Any node could accept reports and discard them, so it must prove that it is an issuer."""
         session = await self._channel.open(route)
-        proof = IssuerProof.from_body_untrusted(await self._channel.ask(session, IssuerProof()))
-        if not proof.signature or not any(
-            verify(issuer.record.key, IssuerProof.LABEL, _subject(session), proof.signature)
-            for issuer in current_issuers(self._facades.trust)
-            if issuer.record.org == self._facades.own.org
-        ):
+        if not await proves_issuer_key(self._channel, self._facades.trust, session):
             raise NotPermitted(f"{session.peer.name} takes no reports")
         self._standbys.digests.follow_issuer(session.peer.identity)
         return session
@@ -206,7 +201,3 @@ class AgentReports:
     async def _ask(self, session: Session, report: AgentReport) -> list[bytes]:
         reply = await self._channel.ask(session, report)
         return list(AgentReport.from_body_untrusted(reply).series)
-
-
-def _subject(session: Session) -> Digest:
-    return digest(IssuerProof.LABEL, session.key)

@@ -19,14 +19,17 @@ from hive.errors import StoreError
 from hive.memory.deltas.delta import PERMANENT_KINDS
 from hive.memory.deltas.log import Held, State
 from hive.node.concurrency.waiting import until
+from hive.node.standbys.issuer_proof import proves_issuer_key
 from hive.node.standbys.kind import Kind, Row
 from hive.node.standbys.kinds.base import SharingNode, meta_names
+from hive.node.standbys.remote import connect
 from hive.protocol.erasure.receipts import erasable
 from hive.protocol.ports import PutMeta, is_dropped
-from hive.trust.capability import FORGET_ANY, covers_namespace
+from hive.trust.capability import FORGET_ANY, any_covers_namespace
 from hive.trust.identity.departures import departures
+from hive.trust.identity.standbys import is_full_standby
 from hive.trust.verification.chain import Chain
-from hive.wire.ids import DIGEST_BYTES, DeltaId, Inception
+from hive.wire.ids import DIGEST_BYTES, DeltaId, peer_id
 
 PREFIX: Final = "erased-copy/"
 DROP_WAIT_S: Final = 20
@@ -83,25 +86,47 @@ class AbandonedCopies(Kind):
         namespace = self._node.store.meta(PREFIX + key.hex()) if len(key) == DIGEST_BYTES else None
         return Row(key, b"", (namespace.decode(errors="replace"),)) if namespace else None
 
-    def admits(self, peer: Chain, row: Row) -> bool:
-        """The peer must be an issuer, or have `forget_any` in the namespace.
+    async def admitted(self, peer: Chain, rows: list[Row]) -> list[Row]:
+        """The peer must have the right to forget there, or hold the issuer key."""
+        stored = ((row, self._namespace_of(row.key)) for row in rows)
+        found = [(row, name) for row, name in stored if name and self.is_abandoned(name)]
+        allowed = [row for row, name in found if self._may_forget(peer, name)]
+        if len(allowed) < len(found) and await self._is_issuer(peer):
+            return [row for row, _ in found]
+        return allowed
 
-        Nobody has that right in an ownerless namespace, so there it may have it anywhere.
-        """
-        is_id = len(row.key) == DIGEST_BYTES
-        held = erasable(self._node.store, DeltaId(row.key)) if is_id else None
+    def _namespace_of(self, key: bytes) -> str:
+        """Empty unless this node stores an erasable delta with that id."""
+        held = erasable(self._node.store, DeltaId(key)) if len(key) == DIGEST_BYTES else None
         if held is None or held.delta.header.kind in PERMANENT_KINDS:
-            return False
-        name = held.delta.header.namespace
-        entry = self._node.facades.roster.find(Inception(peer.identity))
-        has_right = any(
-            covers_namespace(right.prefix, name) or self.is_ownerless(name)
-            for right in peer.capabilities
-            if right.actions & FORGET_ANY
-        )
-        return self.is_abandoned(name) and (has_right or bool(entry and entry.member.may_issue))
+            return ""
+        return held.delta.header.namespace
+
+    def _may_forget(self, peer: Chain, namespace: str) -> bool:
+        """Nobody has `forget_any` in an ownerless namespace.
+
+        There the peer needs that right wherever its organisation has it.
+        """
+        needed = [namespace]
+        if self.is_ownerless(namespace):
+            org = self._node.trust.chain_of(peer.record_ids[1])
+            needed = _erasable_prefixes(org) if org else []
+        allowed = _erasable_prefixes(peer)
+        return bool(needed) and all(any_covers_namespace(allowed, name) for name in needed)
+
+    async def _is_issuer(self, peer: Chain) -> bool:
+        standbys, trust = self._node.standbys, self._node.trust
+        if is_full_standby(trust, peer.org, peer.identity):
+            return True
+        routes = standbys.routes_to(peer_id(peer.identity, peer.org))
+        session = await connect(standbys.channel, routes, lambda to: to.identity == peer.identity)
+        return await proves_issuer_key(standbys.channel, trust, session)
 
     async def merge(self, rows: Sequence[Row]) -> None:
         new = (DeltaId(row.key) for row in rows if not self.read(row.key))
         if targets := list(filter(None, (erasable(self._node.store, id) for id in new))):
             await self.erase(targets)
+
+
+def _erasable_prefixes(chain: Chain) -> list[str]:
+    return [right.prefix for right in chain.capabilities if right.actions & FORGET_ANY]
