@@ -25,6 +25,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.erasure.subject_requests import reference_to
 from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation.erased_scopes import shown_name
+from hive.node.presentation.labels import listed_names
 from hive.policy.decisions import APPROVAL
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.trust.identity.departures import departures
@@ -43,12 +44,19 @@ class Erasure:
         self._call, self._selection, self._answering = call, selection, answering
         self._departed = departures(call.node.trust)
         self._emptied: list[Held] = []
+        self._own_copies: dict[DeltaId, Held] = {}
+        """The entries for which no log accepts a forget, after an exit."""
         self.outcomes: dict[DeltaId, str] = {}
         self.pending_actions: list[str] = []
         self.problems: list[str] = []
 
     async def plan(self) -> None:
         await paced_map(self._plan, self._selection.groups)
+        if names := sorted({held.delta.header.namespace for held in self._own_copies.values()}):
+            self._call.warnings.append(
+                f"in {listed_names(names)}, only your organisation's nodes erase their copies: "
+                "it, or the namespace's last owner, has left the federation"
+            )
         matched = {each.namespace for each in self._selection.matches}
         scopes = [name for name in self._selection.scopes if name not in matched]
         self._emptied = list(filter(None, await paced_map(self._erased_entry_in, scopes)))
@@ -56,7 +64,7 @@ class Erasure:
     def _erased_entry_in(self, scope: str) -> Held | None:
         """An entry for a marked forget to name, if reads still show this empty scope."""
         call, store = self._call, self._call.node.store
-        if shown_name(store, scope) != scope:
+        if shown_name(store, scope) != scope or call.node.kinds.abandoned.is_abandoned(scope):
             return None
         firsts = (x for head in store.heads(scope) for x in store.chain_slice(head.chain, 1, 1))
         erased = (held for held in firsts if not held.delta.body)
@@ -73,6 +81,9 @@ class Erasure:
                 outcome = "forgotten"
         elif first.held.delta.header.kind == Kind.FORGET:
             outcome = "permanent"
+        elif call.node.kinds.abandoned.is_ownerless(first.namespace):
+            self._own_copies |= {each.id: each.held for each in group}
+            outcome = "forgotten"
         elif first.org != call.node.own.org and first.org not in self._departed:
             holders = call.node.access.holders.of(first.namespace)
             is_covered = self._answering and self._answering.sender in holders
@@ -81,6 +92,8 @@ class Erasure:
             with self._recording(f"cannot forget in {first.namespace}"):
                 for each in group:
                     require_forgettable(call.node, call.agent, call.chain.leaf, each.held)
+                if call.node.access.exit_refusal(first.namespace):
+                    self._own_copies |= {each.id: each.held for each in group}
                 outcome = "forgotten"
         self.outcomes |= {each.id: outcome for each in group}
 
@@ -102,7 +115,7 @@ class Erasure:
             if each.action
             else each.held
             for each in self.having("forgotten")
-            if not each.is_queued
+            if not (each.is_queued or each.id in self._own_copies)
         }
         scope_position = self._selection.term.scope_position
         return [
@@ -118,6 +131,12 @@ class Erasure:
         await record_passages(self._call, erased)
         queued = [each.id for each in self._selection.matches if each.is_queued]
         await self._call.node.outbox.discard(queued, is_certified=True)
+        if self._own_copies:
+            outcome = "failed"
+            with self._recording("cannot erase this node's copies"):
+                await self._call.node.kinds.abandoned.erase(list(self._own_copies.values()))
+                outcome = "forgotten"
+            self.outcomes |= dict.fromkeys(self._own_copies, outcome)
         for namespace, draft in self._forgets(reason):
             outcome = "failed"
             with self._recording(f"cannot forget in {namespace}"):

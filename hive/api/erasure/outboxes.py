@@ -1,8 +1,9 @@
 """Extends a subject request to the outboxes of the organisation's other nodes.
 
-The request searches those that answer, and warns of matches. Its certificate has a gap until each
-node has reported an outbox without a write that the case may concern. The case records such a
-report among its tags, so the node stays confirmed after it goes offline.
+A request searches those that answer, and names the nodes with a match or without an answer. An
+erasure's certificate has a gap until each node has reported an outbox without a write that the
+case may concern. The case records such a report among its tags, so the node stays confirmed after
+it goes offline.
 """
 
 from __future__ import annotations
@@ -18,8 +19,8 @@ from hive.api.calls.call import Call
 from hive.api.erasure.cases import TAG_BYTES, Case, add_tags
 from hive.api.erasure.holders import Holders
 from hive.api.erasure.scope_gaps import Cause, Gap
+from hive.api.erasure.selection import Selection
 from hive.errors import HiveError
-from hive.memory.erasure.terms import Term
 from hive.node.concurrency import turns
 from hive.node.monitoring.topology import state_of
 from hive.node.outbox.search import PASS_WAIT_S, OutboxQuery, OutboxReport
@@ -35,21 +36,31 @@ _CLEAR: Final = OutboxReport(0, has_remnants=False)
 Ask: TypeAlias = Callable[[OutboxQuery], Awaitable[OutboxReport]]
 
 
-async def search_outboxes(call: Call, term: Term, prefix: str, case: Case | None) -> bool:
-    """Warns of the matches in the other outboxes. True if there are any."""
-    query = OutboxQuery(bytes.fromhex(case.id) if case else b"", 0, prefix, term.text)
+async def search_outboxes(
+    call: Call, selection: Selection, prefix: str, command: str, case: Case | None = None
+) -> bool:
+    """Warns of the matches in the other outboxes, and of those not searched. True if any match."""
+    query = OutboxQuery(bytes.fromhex(case.id) if case else b"", 0, prefix, selection.term.text)
 
     async def search(member: Member, ask: Ask) -> OutboxReport:
         """A node with an empty outbox does not get the term."""
         report = await ask(OutboxQuery(b"", sys.maxsize))
         return await ask(query) if report.write_count else report
 
-    live = [member for member in _other_nodes(call) if _is_live(call, member)]
+    others = _other_nodes(call)
+    live = [member for member in others if _is_live(call, member)]
     reports = await _ask_all(call, live, search, SEARCH_WAIT_S)
     if names := [member.name for member, report in reports.items() if report.write_count]:
         call.warnings.append(
             f"queued writes with the term stay in the outbox of {listed_names(names)}; repeat "
-            "`hive subject erase` there"
+            f"`hive subject {command}` there"
+        )
+    absent = selection.mark.absent if selection.mark else {}  # another warning names those
+    silent = [each.name for each in others if each not in reports and each.node.hex() not in absent]
+    if silent:
+        call.warnings.append(
+            f"the outbox of {listed_names(silent)} was not searched; repeat "
+            f"`hive subject {command}` there"
         )
     clear = [member.node for member, report in reports.items() if not report.write_count]
     if case:

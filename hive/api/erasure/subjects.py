@@ -142,6 +142,7 @@ class Certified(Warned):
 async def subject_find(call: Call, term: TermText, prefix: Prefix = "") -> SubjectFound:
     """List every stored version, link and entity that concerns a term, of any organisation."""
     selection, about = await _select(call, Term(term), prefix)
+    await search_outboxes(call, selection, prefix, "find")
     return {**about, "entries": await _entries(call, selection, lambda _, entry: entry)}
 
 
@@ -171,6 +172,7 @@ async def subject_export(
         namespaces = call.namespaces(prefix)
         if await trio.to_thread.run_sync(has_damage, call.node.store, namespaces):
             call.warnings.append(DAMAGE_WARNING)
+    await search_outboxes(call, selection, prefix, "export")
     entries = await _entries(call, selection, _exported)
     return {"term": selection.term.text, "exported_at_ms": call.now_ms, **about, "entries": entries}
 
@@ -228,7 +230,7 @@ async def subject_erase(
                 await _accept(call, answering, reason)
         elif not dry_run:  # a scope that is empty already still has its name
             await erasure.forget(reason or "subject request")
-    if await search_outboxes(call, wanted, prefix, recorded) and recorded:
+    if await search_outboxes(call, selection, prefix, "erase", recorded) and recorded:
         # If such a write is sent instead of erased, the marks show that it has arrived late.
         await update_marks(
             call, recorded.number, marks_of(call, recorded.number), is_complete=False

@@ -1,7 +1,7 @@
 """Whoever holds text can erase their own copy, also where no log accepts a forget."""
 
+from dataclasses import replace
 from functools import partial
-from types import SimpleNamespace
 
 import pytest
 
@@ -24,6 +24,12 @@ async def write(world, namespace):
     return first["id"]
 
 
+async def share_customers(world):
+    source = 'namespace = "bell/customers"\nholders = ["acme"]'
+    await world.call("bell-1", "policy_propose", source=source, approve=True)
+    await world.advance(15)
+
+
 async def leave(world):
     await world.call("bell-1", "org_leave")
     await world.advance(15)
@@ -37,9 +43,7 @@ async def on_disk(world, node):
 def test_a_holder_erases_its_copies_after_the_last_owner_has_left(in_world):
     @partial(in_world, names=NAMES)
     async def _(world):
-        source = 'namespace = "bell/customers"\nholders = ["acme"]'
-        await world.call("bell-1", "policy_propose", source=source, approve=True)
-        await world.advance(15)
+        await share_customers(world)
         id = await write(world, "bell/customers")
         with pytest.raises(HiveError):
             await world.call("acme-1", "forget", ids=[id])
@@ -86,8 +90,54 @@ def test_another_node_cannot_erase_this_way_what_a_forget_could_reach(in_world):
         row = Row(bytes.fromhex(await write(world, "commons")), b"")
         node = world.node("bell-1")
         peer = node.trust.node_chain(world.node("bell-2").own.inception)
-        assert not node.kinds.abandoned.admits(peer, row)
+        assert not await node.kinds.abandoned.admitted(peer, [row])
         await leave(world)
-        assert node.kinds.abandoned.admits(peer, row)
-        without_rights = SimpleNamespace(identity=peer.identity, capabilities=())
-        assert not node.kinds.abandoned.admits(without_rights, row)
+        assert await node.kinds.abandoned.admitted(peer, [row])
+
+
+def test_without_a_log_a_node_without_the_right_cannot_erase_on_the_others(in_world):
+    @partial(in_world, names=NAMES, is_governed=False)
+    async def _(world):
+        rows = [Row(bytes.fromhex(await write(world, "commons")), b"")]
+        await leave(world)
+        issuer, writer = world.node("bell-1"), world.node("bell-2")
+        peer = issuer.trust.node_chain(writer.own.inception)
+        narrow = tuple(right for right in peer.capabilities if right.prefix != "commons")
+        assert not await issuer.kinds.abandoned.admitted(replace(peer, capabilities=narrow), rows)
+        peer = writer.trust.node_chain(issuer.own.inception)
+        assert not peer.capabilities
+        assert await writer.kinds.abandoned.admitted(peer, rows) == rows
+
+
+def test_a_narrow_writer_cannot_erase_an_ownerless_copy_on_the_others(in_world):
+    @partial(in_world, names=NAMES)
+    async def _(world):
+        await share_customers(world)
+        rows = [Row(bytes.fromhex(await write(world, "bell/customers")), b"")]
+        await leave(world)
+        node = world.node("acme-1")
+        peer = node.trust.node_chain(world.node("acme-2").own.inception)
+        assert await node.kinds.abandoned.admitted(peer, rows) == rows
+        narrow = tuple(right for right in peer.capabilities if right.prefix == "commons")
+        assert not await node.kinds.abandoned.admitted(replace(peer, capabilities=narrow), rows)
+
+
+@pytest.mark.parametrize("org", ["acme", "bell"])
+def test_a_subject_request_erases_the_own_copies_and_certifies_no_more(in_world, org):
+    @partial(in_world, names=NAMES)
+    async def _(world):
+        await share_customers(world)
+        await write(world, "bell/customers")
+        await leave(world)
+        planned = await world.call(f"{org}-1", "subject_erase", term="Dora Vogel", dry_run=True)
+        erased = await world.call(f"{org}-1", "subject_erase", term="Dora Vogel")
+        for done in (planned, erased):
+            assert [entry["outcome"] for entry in done["entries"]] == ["forgotten"] * 2
+            assert "only your organisation's nodes" in str(done["warnings"])
+        certified = await world.call(f"{org}-1", "subject_certificate", case=erased["case"])
+        assert certified["outstanding"]
+        assert not certified["certificate"]["is_complete"]
+        await world.advance(10)
+        for node in NAMES:
+            kept = [KEPT] if node.startswith(org) else [FIRST, SECOND, KEPT]
+            assert await on_disk(world, node) == kept

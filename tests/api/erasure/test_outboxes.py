@@ -80,3 +80,21 @@ def test_a_node_that_does_not_know_the_query_is_waited_for(in_world):
         await world.call("acme-1", "remember", text="Dora Vogel lives in Linz")
         _, outstanding = await erase_and_certify(world, "acme-1", "Dora Vogel")
         assert outstanding == ["not searched: the store, outbox_unanswered"]
+
+
+@pytest.mark.parametrize("command", ["find", "export"])
+def test_a_search_names_the_outboxes_that_match_or_do_not_answer(in_world, monkeypatch, command):
+    @partial(in_world, names=NAMES)
+    async def _(world):
+        async def warnings(term):
+            return (await world.call("acme-1", f"subject_{command}", term=term)).get("warnings")
+
+        await leave_in_outbox(world, "Dora Vogel has diabetes")
+        assert await warnings("lives in Linz") is None
+        (warning,) = await warnings("Dora Vogel")
+        assert warning.endswith(f"outbox of acme-2; repeat `hive subject {command}` there")
+        there = await world.call("acme-2", f"subject_{command}", term="has diabetes")
+        assert [entry["state"] for entry in there["entries"]] == ["queued"]
+        monkeypatch.delitem(world.node("acme-2").standbys.channel.handlers, OutboxQuery.LABEL)
+        (warning,) = await warnings("Dora Vogel")
+        assert warning.startswith("the outbox of acme-2 was not searched")
