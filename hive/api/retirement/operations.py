@@ -93,6 +93,8 @@ async def retire(
     is_gone = not (plan.is_running or unfinished)
     result = _view(plan, given, is_revoked=bool(unfinished))
     run = Handover(plan)
+    if plan.leaves_vote:
+        call.warnings += map(plan.vote_stays, plan.vote_obstacles)
     if plan_only:
         result["losses"] += (await run.preview())["warnings"] if is_gone else []
         return result
@@ -102,7 +104,7 @@ async def retire(
     _require_agreed(result, planned_successor, may_be_silent=is_agreed)
     try:
         result["collected"] += await given.take_keys()
-        request = await move_vote(plan, fingerprint, wait_s)
+        request = None if plan.leaves_vote else await move_vote(plan, fingerprint, wait_s)
         # The call that follows the holders' approval may come without the sources. So a node whose
         # data is handed in is sealed now, and only its vote waits.
         if is_gone and (given.has_data or not request):
@@ -200,7 +202,7 @@ def _view(plan: Plan, sources: Sources, *, is_revoked: bool) -> Retirement:
         left_behind=plan.left_behind,
         collected=[],
     )
-    if new_keys and plan.vote_obstacles:
+    if new_keys and plan.vote_obstacles and not plan.leaves_vote:
         result["needs_keys"] = True
     return result
 
@@ -265,12 +267,10 @@ async def _revoke_as_retired(
     await node.identity.head_collector.await_peers(WAIT_S / 2)
     plan = Plan(node, subject, await node.holdings.survey([subject.node]), "", kept)
     await plan.check()
-    # The former identity of a restored node never votes again, so keeping it saves no quorum.
-    excused = plan.vote_obstacles if kept and not plan.is_running else []
-    if obstacles := [obstacle for obstacle in plan.obstacles if obstacle not in excused]:
+    if plan.obstacles:
         hint = f"{plan.name} was not retired. If it was stolen, revoke it as compromised"
-        raise StateError("; ".join(obstacles), hint=hint)
-    warnings += [*excused, *plan.losses(), *plan.history_losses()]
+        raise StateError("; ".join(plan.obstacles), hint=hint)
+    warnings += [*map(plan.vote_stays, plan.vote_obstacles), *plan.losses(), *plan.history_losses()]
     actions = list(plan.steps())
     if plan.is_voter and plan.can_move_vote and not is_dry_run:
         warnings += await _move_vote_now(plan)
@@ -289,4 +289,4 @@ async def _move_vote_now(plan: Plan) -> list[str]:
     reason = f"the request `voters` awaits approval by {', '.join(request.get('waiting_for', ()))}"
     if plan.is_running:
         raise StateError(reason, hint=f"{plan.name} was not retired; {command} waits for that")
-    return [f"{plan.name} stays a voter until {command} moves its vote: {reason}"]
+    return [plan.vote_stays(reason)]

@@ -65,6 +65,13 @@ class Plan:
         self.left_behind: list[str] = []
         self.vote_obstacles = list(self._vote_obstacles())
         self.can_move_vote = not self.vote_obstacles
+        entry = node.roster.find(subject.node)
+        self._is_revoked = bool(entry and entry.is_retired)
+        self.leaves_vote = bool(self.vote_obstacles and kept) and not (
+            self.is_running or self._is_revoked
+        )
+        """A restored node has taken this one's place, so keeping this one saves no quorum. The
+        restored node's private writes need the revocation, and must not wait for the voters."""
         self.step = Step(
             attempt=clocks.entropy(16),
             subject=subject.node,
@@ -144,7 +151,7 @@ class Plan:
             yield f"Remove its vote, which leaves {len(self.new_voters)} voters"
         elif moves_vote:
             yield f"Give its vote to {successor}"
-        if (entry := self.node.roster.find(self.subject.node)) and entry.is_retired:
+        if self._is_revoked:
             return
         if self.is_running:
             yield "Stop its writes, and wait until other nodes have all its data"
@@ -159,12 +166,19 @@ class Plan:
         clones = ", but not the nodes that were restored from it" if self.step.kept else ""
         yield f"Revoke it for good{clones}"
 
+    def vote_stays(self, reason: str) -> str:
+        """Says that the revoked node is still among the voters."""
+        command = f"`hive retire {label_of(self.subject)}`"
+        return f"{self.name} stays a voter until {command} moves its vote: {reason}"
+
     # Obstacles.
 
     async def check(self, detection_s: float = DETECTION_S) -> None:
         """Fills `obstacles`, also with those that only the retiring node knows."""
         node = self.node
-        self.obstacles = [*self._key_obstacles(), *self._vote_obstacles()]
+        self.obstacles = list(self._key_obstacles())
+        if not self.leaves_vote:
+            self.obstacles += self.vote_obstacles
         peer = peer_id(self.subject.node, self.subject.org)
         if self.is_running:
             self.obstacles += self._durability_gaps()

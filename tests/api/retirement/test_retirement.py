@@ -323,6 +323,28 @@ def test_a_restored_voter_succeeds_its_revoked_former_identity(in_acme):
         assert world.members == NAMES
 
 
+@pytest.mark.parametrize(
+    ("verb", "terms"), [("retire", {"accept_losses": True}), ("revoke", {"reason": "retired"})]
+)
+def test_a_restored_sole_voter_ends_its_former_identity_before_its_vote(in_acme, verb, terms):
+    @in_acme
+    async def scenario(world):
+        former = world.node(FIRST).own.inception
+        await homes.back_up(world.machines[FIRST])
+        await world.stop(FIRST)
+        await world.advance(20)
+        with pytest.raises(StateError, match="the voters have no quorum"):
+            await world.call(STANDBY, verb, name=former.hex(), **terms)
+        await homes.lose_disk(world.machines[FIRST])
+        await world.restart(FIRST)
+        await world.advance(20)
+        done = await world.call(FIRST, verb, name=former.hex(), **terms)
+        assert "stays a voter" in str(done["warnings"])
+        assert world.node(FIRST).roster.find(former).is_retired
+        with pytest.raises(StateError, match="`hive governance reset`"):
+            await world.call(FIRST, "retire", name=former.hex())
+
+
 def test_a_drained_node_serves_no_read_that_it_would_have_to_log(in_acme):
     @in_acme
     async def scenario(world):

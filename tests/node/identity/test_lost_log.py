@@ -64,7 +64,7 @@ def test_a_repair_says_how_to_keep_the_writes_under_the_dropped_policy(in_world,
         await world.restart(LAPTOP)
         (warning,) = (await world.call(LAPTOP, "repair", backup=later))["warnings"]
         (label,) = re.findall(r"`hive retire (\S+)`", warning)
-        await world.call(LAPTOP, "revoke", name=label, reason="retired", wait_s=1)
+        await world.call(LAPTOP, "retire", name=label, accept_losses=True)
         (warning,) = (await world.call(LAPTOP, "repair", backup=later))["warnings"]
         assert "`hive cut-off restore --all`" in warning
         await world.call(LAPTOP, "cut_off_restore", all=True)

@@ -90,14 +90,8 @@ def _restored_issuer_remedy(node: Node, namespace: str) -> str:
     for each in sources_of(own.record):
         if not node.trust.is_ever_revoked(node.own.org, each.inception):
             label = full_label(node.own.name, each.inception)
-            remedy = (
+            return (
                 " To write private memories without the voters, retire this home's former "
                 f"identity: `hive retire {label}`."
             )
-            if any(voter.node == each.inception for voter in node.governance.voters.members):
-                remedy += (
-                    f" While its vote cannot move, `hive revoke {label} --reason retired` takes "
-                    "the other steps."
-                )
-            return remedy
     return ""
