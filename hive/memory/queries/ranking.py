@@ -13,6 +13,8 @@ from hive.lazy_dataclass import dataclass
 
 SCORE_SCALE = 10**6
 LOG2_FRACTION_BITS = 16
+CLOSE_PERCENT = 60
+"""Two matches are close if the lower has this share of the higher's score."""
 FIRST_PAGE_COUNT = 10
 CROWDED_OUT_COUNT = 3
 """The most hits of other organisations that are returned beside a crowded page."""

@@ -8,6 +8,9 @@
 4. A later hit that scores nearly as well as a strong one is strong too, so that a caller who wants
    only strong hits does not get an outdated statement alone.
 
+Steps 2 and 3 move only *contenders*: the candidates that a backend returns for the shortest page.
+A longer page brings more candidates, and moving those would give each count its own order.
+
 A question about the past reverses or skips steps 2 and 3 (`dates.preference`). No step makes a hit
 strong that has only part of an identifier in the question.
 """
@@ -17,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from hive.memory.queries.ranking import Candidate
+from hive.memory.queries.ranking import CLOSE_PERCENT, Candidate
 from hive.search.answers.reader import STRONG_ODDS, Reader
 from hive.search.backend import Query
 from hive.search.ranking.question import reference_ms
@@ -45,8 +48,10 @@ class Ordering:
     """The rules for one query."""
 
     def __init__(
-        self, query: Query, text_of: Callable[[bytes], str], reranker: Reranker | None
+        self, query: Query, text_of: Callable[[bytes], str], reranker: Reranker | None, depth: int
     ) -> None:
+        """`depth` is the number of candidates that the shortest page asks a backend for."""
+        self._depth = depth
         now_ms = reference_ms(query)
         self._query, self._text_of = query, text_of
         self._reranker = reranker if reranker and can_rerank(query.text) else None
@@ -59,17 +64,18 @@ class Ordering:
         if not ranked:
             return ranked
         reader, prefers = self._reader, self._preference(ranked[0])
+        contenders = _contenders(ranked, self._depth)
         if self._reranker and not any(each.is_dated for each in ranked[:SORTED_COUNT]):
             ranked = rerank(self._reranker, self._query.text, ranked, self._text_of)
-            ranked = _ties_by_date(ranked, prefers, needed=0)
+            ranked = _ties_by_date(ranked, contenders, prefers, needed=0)
             return _with_later_strong(_valid_first(ranked))
         has_facts = reader.has_facts(ranked)
-        ranked = _ties_by_date(ranked, prefers, needed=ranked[0].matched)
+        ranked = _ties_by_date(ranked, contenders, prefers, needed=ranked[0].matched)
         if has_facts and reader.is_question and not (self._periods or self._query.is_keyword):
             ranked = self._classified(ranked)
         ranked = _with_later_strong(_valid_first(ranked))
         is_read = reader.can_read if has_facts else reader.is_fact
-        return self._updates_first(ranked, prefers, is_read)
+        return self._updates_first(ranked, contenders, prefers, is_read)
 
     def _preference(self, best: Candidate) -> Prefer:
         if self.names_past_period:
@@ -92,7 +98,11 @@ class Ordering:
         return sorted(judged[:SORTED_COUNT], key=lambda x: -x.score) + judged[SORTED_COUNT:]
 
     def _updates_first(
-        self, ranked: list[Candidate], prefers: Prefer, is_read: Callable[[Candidate], bool]
+        self,
+        ranked: list[Candidate],
+        contenders: set[bytes],
+        prefers: Prefer,
+        is_read: Callable[[Candidate], bool],
     ) -> list[Candidate]:
         """Moves the facts that replace the best hit in front of it. They share its strength."""
         reader = self._reader
@@ -103,7 +113,7 @@ class Ordering:
         needed = 0 if reader.is_question and prefers is Prefer.NEWER else best.matched
         later = [
             each
-            for each in ranked[:COMPARED_COUNT]
+            for each in [x for x in ranked if x.delta_id in contenders][:COMPARED_COUNT]
             if is_read(each) and _follows(each, best, prefers) and not needed & ~each.matched
             if not each.lacks_identifier
         ]
@@ -133,14 +143,30 @@ def _valid_first(ranked: list[Candidate]) -> list[Candidate]:
     return [first, *(each for each in ranked if each is not first)]
 
 
-def _ties_by_date(ranked: list[Candidate], prefers: Prefer, needed: int) -> list[Candidate]:
+def _contenders(ranked: list[Candidate], depth: int) -> set[bytes]:
+    """The ids of the best current and ended hits, of each organisation's best hit, and of the
+    newest close match. `retrieval` returns all of these at every count."""
+    current = [each for each in ranked if not each.is_ended]
+    found = current[:depth] + [each for each in ranked if each.is_ended][:depth]
+    found += {each.org: each for each in reversed(current)}.values()
+    if current:
+        best = current[0]
+        close = (x for x in current if 100 * x.score >= CLOSE_PERCENT * best.score)
+        alike = (each for each in close if each.matched == best.matched)
+        found.append(min(alike, key=lambda each: (-each.stated, each.delta_id), default=best))
+    return {each.delta_id for each in found}
+
+
+def _ties_by_date(
+    ranked: list[Candidate], contenders: set[bytes], prefers: Prefer, needed: int
+) -> list[Candidate]:
     """A tie has `TIE_PERCENT` of the best score, and the `needed` query terms."""
     best = ranked[0]
     ties = {
         each.delta_id: each._replace(score=best.score)
         for each in ranked
         if 100 * each.score >= TIE_PERCENT * best.score and not needed & ~each.matched
-        if _follows(each, best, prefers)
+        if each.delta_id in contenders and _follows(each, best, prefers)
     }
     first = sorted(ties.values(), key=lambda each: -prefers * each.stated)
     return first + [each for each in ranked if each.delta_id not in ties]

@@ -47,9 +47,10 @@ class _Builder:
         self._ask, self._query, self._is_exact = ask, query, reranker is None
         self._size = min(query.count, FIRST_PAGE_COUNT)
         self._depth = max(query.count, FIRST_PAGE_COUNT) + SPARE_COUNT
-        self._sought_count = max(self._depth, reranker.depth if reranker else 0)
+        shortest_depth = max(FIRST_PAGE_COUNT + SPARE_COUNT, reranker.depth if reranker else 0)
+        self._sought_count = max(self._depth, shortest_depth)
         self._key: Callable[[Candidate], object] = _STATEMENT if query.folds else _MEMORY
-        self._ordering = Ordering(query, text_of, reranker)
+        self._ordering = Ordering(query, text_of, reranker, shortest_depth)
 
     def page(self) -> Page:
         found = self._find(self._query.filter.orgs)

@@ -19,7 +19,7 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.queries.ranking import DUPLICATE_COUNT_MAX, Candidate, Duplicate
+from hive.memory.queries.ranking import CLOSE_PERCENT, DUPLICATE_COUNT_MAX, Candidate, Duplicate
 from hive.search.backend import Query
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.ranking.imputation import impute
@@ -41,8 +41,6 @@ NAME_ROWS_MAX: Final = 10
 NAME_MENTIONS_MAX: Final = 100
 RAISED_COUNT_MAX: Final = 4
 OTHERS_COUNT: Final = RAISED_COUNT_MAX + 3
-CLOSE_PERCENT: Final = 60
-"""Two matches are close if the lower has this share of the higher's score."""
 UPCOMING_BIT: Final = 1 << 32
 """Outside the low half of a fingerprint, by which duplicates are looked up."""
 BLOCK_COUNT: Final = 128

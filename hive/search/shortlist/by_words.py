@@ -12,7 +12,8 @@ from typing import Final
 
 import numpy as np
 
-from hive.search.ranking.retrieval import CLOSE_PERCENT, OTHERS_COUNT
+from hive.memory.queries.ranking import CLOSE_PERCENT
+from hive.search.ranking.retrieval import OTHERS_COUNT
 from hive.search.ranking.scoring import LENGTH_PERCENT
 from hive.search.shortlist.estimate import Estimate
 from hive.search.shortlist.matches import Scores, summed

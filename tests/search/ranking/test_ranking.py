@@ -578,3 +578,11 @@ def test_an_exact_page_depends_only_on_the_visible_memories(store):
         one, two = (build_page(x.query, query, store.texts.get) for x in (store.index, other))
         assert one == two
         assert one.is_exact
+
+
+@pytest.mark.parametrize("query", ["refunded", "Which order was refunded?", "originally refunded"])
+def test_ties_have_one_order_at_every_count(store, query):
+    store.add(*(f"Order {7_000 + number} was refunded" for number in range(60)))
+    longest = store.find(query, count=60)
+    for count in (1, 5, 10, 11, 20, 35):
+        assert store.find(query, count=count) == longest[:count]
