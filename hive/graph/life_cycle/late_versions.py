@@ -23,18 +23,22 @@ _STORED: Final = f"body = {BodyState.STORED:d}"
 _IS_EARLY: Final = "row <= :row AND hlc <= :hlc"
 _ON_PAGE: Final = f"SELECT 1 FROM versions WHERE {_IS_EARLY} AND hlc BETWEEN :oldest AND :newest"
 _FAMILIES: Final = f"""
-    WITH late AS MATERIALIZED (
+    WITH late AS (
         SELECT DISTINCT family AS late_family, namespace, key_digest AS late_key,
             length(origins) > 0 AS is_reissue
         FROM versions {{source}} CROSS JOIN families ON number = family
         WHERE {{is_late}} AND {_STORED} AND namespace IN (SELECT value FROM json_each(:names))
+        LIMIT -1
     )
     SELECT DISTINCT late_family, namespace FROM late
     WHERE is_reissue OR namespace IN (SELECT value FROM json_each(:coordinated))
         OR EXISTS ({_ON_PAGE} AND family = late_family)
         OR (length(late_key) AND EXISTS ({_ON_PAGE} AND key_digest = late_key AND {_STORED}))
 """
-"""The families with a late version whose predecessor may be on the page. It only preselects."""
+"""The families with a late version whose predecessor may be on the page. It only preselects.
+
+`LIMIT -1` keeps SQLite from moving the outer tests into `late`, which would run them per version.
+"""
 
 
 class ChangedMemory(NamedTuple):

@@ -12,17 +12,20 @@ import sqlite3
 import weakref
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
+from functools import cache
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 import trio
 
-from hive.errors import StoreError
+from hive.errors import ConfigError, StoreError
 from hive.store.errors import DiskFull, fault_of, has_no_room
 
 Statement: TypeAlias = tuple[str, Iterable[Sequence[object]]]
 """SQL, and the parameters of each execution."""
 
+SQLITE_VERSION_MIN: Final = (3, 34)
+"""That of RHEL 9 and Debian 11. All of hive's SQL must work there."""
 _PRAGMAS: Final = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;"
 _DAMAGE: Final = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR)
 """A table with other columns than the schema's gives `SQLITE_ERROR`."""
@@ -38,6 +41,20 @@ _TRIAL: Final[Sequence[Statement]] = (
     ("CREATE TABLE trial (unused)", [()]),
     ("DROP TABLE trial", [()]),
 )
+
+
+@cache
+def require_sqlite() -> None:
+    """Raises `ConfigError` if Python's SQLite library cannot run hive's SQL."""
+    needed = ".".join(map(str, SQLITE_VERSION_MIN))
+    hint = f"run hive on a Python that has SQLite {needed} or later, with its JSON functions"
+    if sqlite3.sqlite_version_info < SQLITE_VERSION_MIN:
+        raise ConfigError(f"SQLite {sqlite3.sqlite_version} is too old", hint=hint)
+    with closing(sqlite3.connect(":memory:")) as db:
+        try:
+            db.execute("SELECT value FROM json_each('[]')")
+        except sqlite3.OperationalError:  # they are optional before 3.38
+            raise ConfigError("SQLite was built without JSON functions", hint=hint) from None
 
 
 class SqliteFile:

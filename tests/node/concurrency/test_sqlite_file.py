@@ -1,13 +1,14 @@
 """The locks and the lifetime of a home's SQLite files."""
 
+import sqlite3
 import subprocess
 import sys
 from contextlib import closing
 
 import pytest
 
-from hive.errors import StoreError
-from hive.node.concurrency.sqlite_file import SqliteFile
+from hive.errors import ConfigError, StoreError
+from hive.node.concurrency.sqlite_file import SqliteFile, require_sqlite
 
 SCHEMA = "CREATE TABLE IF NOT EXISTS notes (text);"
 TAKE_LOCK = "import fcntl, sys; fcntl.lockf(open(sys.argv[1], 'r+'), fcntl.LOCK_EX | fcntl.LOCK_NB)"
@@ -47,3 +48,10 @@ def test_the_token_file_closes_with_its_node(in_world):
         assert not log.exists()
 
     in_world(scenario, names=("acme-1",))
+
+
+def test_an_older_sqlite_is_refused_with_the_version_that_is_needed(monkeypatch):
+    monkeypatch.setattr(sqlite3, "sqlite_version_info", (3, 33, 0))
+    with pytest.raises(ConfigError, match="too old") as refusal:
+        require_sqlite.__wrapped__()
+    assert "3.34" in refusal.value.hint
