@@ -116,9 +116,9 @@ def _unended(ended: Ended) -> tuple[list[str], dict[str, Any]]:
     clauses = []
     values: dict[str, Any] = {}
     if ended.rows:
-        # Postgres hashes a subquery, also in a prepared statement.
-        clauses.append("{alias}.row_id NOT IN (SELECT unnest(%(ended_rows)s::bigint[]))")
-        values["ended_rows"] = _array_text(ended.rows)
+        # A binary search. `NOT IN` takes quadratic time once its hash table exceeds `work_mem`.
+        clauses.append("mod(width_bucket({alias}.row_id, %(ended_bounds)s::bigint[]), 2) <> 1")
+        values["ended_bounds"] = _run_bounds(ended.rows)
     for number, (up_to_ms, names) in enumerate(ended.namespaces_by_cutoff().items()):
         name = f"cutoff_{number}"
         values |= {name: up_to_ms, f"{name}_namespaces": names}
@@ -135,9 +135,14 @@ def _unended(ended: Ended) -> tuple[list[str], dict[str, Any]]:
 
 
 @lru_cache(maxsize=4)
-def _array_text(rows: frozenset[int]) -> str:
-    """Every statement repeats it, and psycopg would convert a list each time."""
-    return f"{{{','.join(map(str, sorted(rows)))}}}"
+def _run_bounds(rows: frozenset[int]) -> str:
+    """Where each run of consecutive rows starts and stops: `{3,6,9,10}` for 3, 4, 5 and 9.
+
+    A row is in a run if an odd number of bounds are at or below it. The array is text, because
+    every statement repeats it, and psycopg would convert a list each time.
+    """
+    bounds = rows ^ {row + 1 for row in rows}
+    return f"{{{','.join(map(str, sorted(bounds)))}}}"
 
 
 def _on_fields(name: str, condition: Clause) -> Condition:

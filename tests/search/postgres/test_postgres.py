@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from hive.errors import StoreError
-from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.filters import Ended, RecallFilter
 from hive.memory.queries.where import compile_where, flatten
 from hive.search.backend import Attributes, Entry, Query
 from hive.search.index import SearchIndex, SearchIndexConfig
@@ -18,6 +18,7 @@ from tests.support.postgres.postgres_world import is_in_files, sql
 
 pytestmark = pytest.mark.slow
 psycopg = pytest.importorskip("psycopg")
+conditions = pytest.importorskip("hive.search.postgres.conditions")
 halves = pytest.importorskip("hive.store.postgres.halves")
 postgres_index = pytest.importorskip("hive.search.postgres.index")
 Database = pytest.importorskip("hive.store.postgres.database").Database
@@ -196,3 +197,15 @@ def test_a_pass_gives_way_to_a_reader_and_the_next_erases_both_partitions(
     index.purge()
     assert rows(index, "otter") == [2]
     assert not is_in_files(postgres_server, postgres_url, ZEBRA)
+
+
+def test_many_ended_rows_are_skipped_without_a_subquery_that_must_fit_in_memory(postgres_url):
+    ended = frozenset(range(1, 400_000)) - frozenset(range(0, 400_000, 4)) | {400_000}
+    (clause,), values = conditions._unended(Ended(ended))
+    query = f"SELECT row_id FROM generate_series(0, 400001::bigint) e(row_id) WHERE {clause}"
+    with psycopg.connect(postgres_url) as connection:
+        connection.execute("SET work_mem = '64kB'")
+        plan = connection.execute(f"EXPLAIN {query.format(alias='e')}", values).fetchall()
+        assert "SubPlan" not in str(plan)
+        found = connection.execute(query.format(alias="e"), values)
+        assert {row for (row,) in found} == set(range(400_002)) - ended
