@@ -81,3 +81,14 @@ def test_an_argument_named_like_a_keyword_stays():
 def test_the_server_enforces_a_bound_that_the_schema_omits(served, tool, valid, name, value):
     error = Host(served, "core").error(tool, **valid, **{name: value})
     assert re.match(rf"ConfigError: (memory_{tool}: {name}|'not hex' is not|'abc' is too)", error)
+
+
+def test_a_tool_that_can_erase_or_end_something_does_not_claim_to_only_add():
+    every_tool = [*tools("full", recorded()).values(), *lean_tools(recorded()).values()]
+    writes = [tool for tool in every_tool if not tool.operation.read_only]
+    additive = [tool for tool in writes if not tool.listing["annotations"]["destructiveHint"]]
+    assert "memory_link" in {tool.name for tool in additive}
+    for tool in additive:
+        assert not tool.operation.destructive
+        assert '"expires_at_ms"' not in json.dumps(tool.operation.request_schema), tool.name
+        assert not re.search("invalidate|release|end$|split|commit", tool.name)
