@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import lmdb
 
+from hive.errors import StoreError
 from hive.store.lmdb import id_index
 from hive.store.lmdb.blocks import is_pack
 from hive.store.lmdb.entries import references_in
@@ -52,7 +53,7 @@ def copy_entries(
 
     `checkpoint` may raise to cancel. `marks_erased` marks the copy's erased rows as scrubbed.
     `packs` makes the copy as small as possible. Otherwise it has no packs, and the plain schema.
-    `packs_all` ignores `packing.ROW_COUNT_MIN`. Raises `lmdb.Error` and `OSError`.
+    `packs_all` ignores `packing.ROW_COUNT_MIN`. Raises `lmdb.Error`, `OSError` and `StoreError`.
     """
     env = lmdb.open(
         str(directory),
@@ -118,7 +119,12 @@ class _Copy:
             self._checkpoint()
             self._txn = self._txn or self._env.begin(write=True)
             with self._txn.cursor(db=into) as end:
-                end.putmulti(some, append=True)
+                _, added_count = end.putmulti(some, append=True)
+            if added_count != len(some):  # LMDB skips a key that is out of order
+                raise StoreError(
+                    "the copy of the store would lack entries, because their keys are out of order",
+                    hint="the store is unchanged; run `hive doctor`, and report this",
+                )
             self._bytes += sum([len(key) + len(value) for key, value in some])
             if self._bytes > COMMIT_BYTES:
                 self.commit()

@@ -6,13 +6,16 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+import lmdb
 import pytest
 
+from hive.errors import StoreError
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.run import joined
 from hive.protocol.ports import PutRun, Truncate
 from hive.store.backups import backup
 from hive.store.backups.backup import compact
+from hive.store.lmdb.compaction import _Copy
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.schema import TABLE_NAMES
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
@@ -109,3 +112,10 @@ def test_a_store_larger_than_the_default_map_size_can_be_compacted(
     with compacted(tmp_path / "store", [*deltas, *one], Truncate(chain_name(one[0]), 0)) as store:
         assert check(store) == ()
         assert store.has(deltas[-1].id)
+
+
+def test_a_copy_fails_rather_than_skip_a_key_that_is_out_of_order(tmp_path):
+    with lmdb.open(str(tmp_path), max_dbs=1) as env:
+        copy, table = _Copy(env, lambda: None), env.open_db(b"table")
+        with pytest.raises(StoreError, match="out of order"):
+            copy.take(iter([(b"b", b"1"), (b"a", b"2")]), table)
