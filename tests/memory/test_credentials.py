@@ -35,7 +35,7 @@ SAMPLES = {
     "PyPI": "pypi-AgE" + fill(70),
     "Vault": "hvs." + fill(95),
     "age": "AGE-SECRET-KEY-1" + fill(58).upper(),
-    "JWT": jwt.encode({"sub": "somebody"}, fill(32)),
+    "JWT": jwt.encode({"sub": "somebody"}, jwt.PyJWK({"kty": "oct", "k": fill(43)})),
     "hive": "hive_" + fill(64, "0123abc"),
     "Bedrock": "ABSK" + fill(120),
     "Entra": "abc8Q~" + fill(34),

@@ -44,7 +44,8 @@ class Key(NamedTuple):
 
     id: object
     algorithm: object
-    public: Any
+    jwk: dict[str, Any]
+    """Only the fields of the public key."""
 
 
 class KeySet:
@@ -216,12 +217,13 @@ def _signing_key(jwk: dict[str, Any]) -> Key | None:
     is_public = jwk.get("kty") in ("RSA", "EC", "OKP") and "d" not in jwk
     if not is_public or jwk.get("use", "sig") not in ("sig", "jwt-svid"):
         return None
+    fields = {name: jwk[name] for name in jwk.keys() & _KEY_FIELDS}
     try:
-        public = jwt.PyJWK({name: jwk[name] for name in jwk.keys() & _KEY_FIELDS}).key
+        public = jwt.PyJWK(fields).key
     except (jwt.PyJWTError, ValueError, TypeError, KeyError):
         return None
     is_weak = jwk["kty"] == "RSA" and public.key_size < RSA_BITS_MIN
-    return None if is_weak else Key(jwk.get("kid"), jwk.get("alg"), public)
+    return None if is_weak else Key(jwk.get("kid"), jwk.get("alg"), fields)
 
 
 def _age_ms(since_ms: int) -> int:

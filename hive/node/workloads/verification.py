@@ -123,7 +123,7 @@ def _is_signed_by(untrusted: str, algorithm: str, key: Key) -> bool:
     if key.algorithm not in (None, algorithm):
         return False
     try:
-        jwt.PyJWS().decode(untrusted, key.public, algorithms=[algorithm])
+        jwt.PyJWS().decode(untrusted, jwt.PyJWK(key.jwk, algorithm), algorithms=[algorithm])
     except (jwt.PyJWTError, TypeError, ValueError):  # also a key of another type
         return False
     return True

@@ -18,6 +18,12 @@ def now_s():
     return clocks.read().wall_us // 10**6
 
 
+def bound(key, algorithm):
+    """PyJWT deprecates raw keys."""
+    jwk = jwt.get_algorithm_by_name(algorithm).to_jwk(key, as_dict=True)
+    return jwt.PyJWK(jwk, algorithm)
+
+
 class Issuer:
     def __init__(self, url):
         self.url, self.keys, self.requests = url, {}, 0
@@ -42,7 +48,7 @@ class Issuer:
     def token(self, subject, key=None, algorithm="ES256", headers=None, **changes):
         claims = {"iss": self.url, "sub": subject, "aud": "hive", "exp": now_s() + 3_600} | changes
         claims = {name: value for name, value in claims.items() if value is not None}
-        key = None if algorithm == "none" else key or self.keys[self.key_id]
+        key = None if algorithm == "none" else bound(key or self.keys[self.key_id], algorithm)
         headers = {"kid": self.key_id} | (headers or {})
         return jwt.api_jws.encode(json.dumps(claims).encode(), key, algorithm, headers)
 

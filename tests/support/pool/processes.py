@@ -112,7 +112,8 @@ class RealPool:
     def workload(self, name):
         expiry_s = clocks.read().wall_us // 10**6 + 7_200
         claims = {"sub": f"spiffe://example.org/{name}", "aud": ["hive"], "exp": expiry_s}
-        return jwt.encode(claims, self._key, "ES256")
+        key = jwt.PyJWK(jwt.algorithms.ECAlgorithm.to_jwk(self._key, as_dict=True))
+        return jwt.encode(claims, key, "ES256")
 
     def is_ready(self, name):
         try:
