@@ -25,10 +25,10 @@ from hive.authorities import client_context
 from hive.custody.location import Location
 from hive.custody.signer import Lifetime, Throttled, WrongPin
 from hive.errors import ConfigError, CustodyUnavailable
+from hive.retry_after import retry_after_s
 from hive.trust.crypto.keys import point_of_pem
 
 _REPLY_BYTES_MAX: Final = 65_536
-RETRY_AFTER_S_MAX: Final = 300
 _LAG_PAUSE_S: Final = 0.2
 _TYPES: Final = {"ed25519": "ed25519", "p256": "ecdsa-p256"}
 _CHECK: Final = "check that the server is running, unsealed and reachable"
@@ -170,6 +170,6 @@ class VaultConnection:
         except httpx2.HTTPError as error:
             hint = next((hint for text, hint in _TLS_HINTS.items() if text in str(error)), _CHECK)
             raise CustodyUnavailable(f"cannot reach the server: {error}", hint=hint) from None
-        wait = response.headers.get("Retry-After", "")
-        wait_s = min(max(1, float(wait)), RETRY_AFTER_S_MAX) if wait.isdecimal() else 0
+        asked_s = retry_after_s(response.headers)
+        wait_s = 0 if asked_s is None else max(1, asked_s)
         return response.status_code, json.loads(content) if content[:1] == b"{" else {}, wait_s

@@ -14,6 +14,7 @@ import httpx2
 import numpy as np
 
 from hive.authorities import accepting_private_authorities
+from hive.retry_after import retry_after_s
 from hive.search.embedders.calibration import Floats
 from hive.search.embedders.errors import InputRejected, ModelUnavailable, RateLimited
 from hive.wire.clock import SECOND_US
@@ -22,7 +23,6 @@ REQUEST_S: Final = 30
 DIMENSIONS_MAX: Final = 16_384
 VECTOR_BYTES_MAX: Final = 40 * DIMENSIONS_MAX
 MAGNITUDE_MAX: Final = 1e9
-RETRY_AFTER_S_MAX: Final = 300
 _CHECK_URL: Final = "`embedder_url`, which usually ends in /v1"
 _ADVICE: Final = {
     400: "check that `embedder_model` is an embedding model; llama-server also needs a "
@@ -115,7 +115,6 @@ def _require_success(response: httpx2.Response) -> None:
             message, hint="check HIVE_EMBEDDER_KEY or `embedder_key_file`, then restart the node"
         )
     error = RateLimited(message) if status == 429 else ModelUnavailable(message)
-    pause = response.headers.get("Retry-After", "")[:9]
-    if pause.isdecimal():
-        error.retry_after_s = min(int(pause), RETRY_AFTER_S_MAX)
+    if (pause_s := retry_after_s(response.headers)) is not None:
+        error.retry_after_s = pause_s
     raise error

@@ -14,11 +14,14 @@ from hive.search.embedders.errors import ModelUnavailable
 from tests.support.search.embeddings_server import KEY
 
 
-def test_a_rate_limit_names_its_pause(server):
-    server.fault, server.retry_after = 429, "17"
+@pytest.mark.parametrize(
+    ("header", "pause_s"), [("17", 17), ("Fri, 01 Jan 2100 00:00:00 GMT", 300)]
+)
+def test_a_rate_limit_names_its_pause(server, header, pause_s):
+    server.fault, server.retry_after = 429, header
     with pytest.raises(ModelUnavailable) as caught:
         Endpoint(server.url, "test", KEY, lambda: 0).encode(["text"])
-    assert caught.value.retry_after_s == 17
+    assert caught.value.retry_after_s == pause_s
 
 
 @pytest.mark.parametrize(
