@@ -9,6 +9,8 @@ from typing import Final
 
 from hive.errors import ConfigError
 
+from .script import RECOVERY_VERBS
+
 FAULTS: Final = (
     *("crash", "partition", "revert", "revoke", "skew", "away", "jump"),
     *("join", "replace", "rotate"),
@@ -18,6 +20,7 @@ OTHER_FAULTS: Final = (
     *("rotate-issuer", "roll-setting", "full-disk", "hung-disk"),
     *("over-quota", "backlog", "narrow-interest"),
     *("interrupt-reads", "lose-namespace", "revert-beside", "misreport", "revoke-apart"),
+    *RECOVERY_VERBS,
 )
 """A run counts these too."""
 DEPLOYMENT_FEATURES: Final = ("pool", "standby", "sync", "token", "residency", "full-disk")

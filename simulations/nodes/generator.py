@@ -16,6 +16,7 @@ from .deployment_shapes import Deployment, draw_deployment
 from .deployments.generator import add_last_steps, add_misreport, add_obstacles, add_revocations
 from .features import FAULTS, FEATURES, SHARING, ClientSettings
 from .life_cycle.rare_pairs import draw_ending
+from .recoveries.generator import add_recovery
 from .script import (
     CHOICES,
     COMMON,
@@ -252,7 +253,8 @@ def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
     script = add_obstacles(Stream(seed, "obstacles"), script)
     script = add_last_steps(Stream(seed, "last steps"), script)
     script = add_misreport(Stream(seed, "misreport"), script)
-    return add_revocations(Stream(seed, "revocations"), script)
+    script = add_revocations(Stream(seed, "revocations"), script)
+    return add_recovery(Stream(seed, "last recovery"), script)
 
 
 def _draw_memory_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:

@@ -17,7 +17,7 @@ from hive.moving.plan import Offer, Plan
 from hive.moving.switch import Switch
 from hive.moving.transfer import transfer
 from hive.node.config import NodeConfig
-from hive.node.home import PLACE_META, Home, first_settings, initialise
+from hive.node.home import FILE_META, PLACE_META, Home, first_settings, initialise
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.node.issuer.enrolment import join
 from hive.protocol.ports import PutMeta
@@ -60,6 +60,13 @@ def mark_as_original(machine: Machine) -> None:
     """Gives a stopped node's store the marks of its real folder, which `hive restore` reads."""
     with machine.home.open_store(NodeConfig()) as store:
         store.apply(Home(machine.home.path).marks())
+
+
+def mark_as_moved(machine: Machine, *, is_same_file: bool) -> None:
+    """Makes a stopped node's store look like a copy, or like a volume that is mounted anew."""
+    file_mark = machine.home.file_mark() if is_same_file else b"another file"
+    with machine.home.open_store(NodeConfig()) as store:
+        store.apply([PutMeta(PLACE_META, b"another place"), PutMeta(FILE_META, file_mark)])
 
 
 async def lose_disk(machine: Machine) -> None:

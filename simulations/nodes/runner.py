@@ -38,6 +38,7 @@ from .life_cycle.proofs import check_files, check_proofs
 from .life_cycle.reads import Reader, compare_replicas, is_modelled
 from .life_cycle.settling import SWEEP_S, Settler
 from .life_cycle.sources import Sources
+from .recoveries.steps import recover
 from .reference.model import Holdings, Model, Write
 from .reference.policies import Policy
 from .script import (
@@ -45,6 +46,7 @@ from .script import (
     FOUNDER,
     GRANTED,
     NODES,
+    RECOVERY_VERBS,
     RESTRICTED,
     Step,
     agent_name,
@@ -248,6 +250,8 @@ class Runner:
                 return await self._deployment.run(step)
             case verb if verb in STATE_VERBS:
                 return await self._shared.run(step)
+            case verb if verb in RECOVERY_VERBS:
+                return await self._recover(step)
             case "hand-over":
                 return await self._hand_over(step)
             case "sync":
@@ -296,6 +300,14 @@ class Runner:
             case _:
                 return await self._clients.run(step)
         return "done"
+
+    async def _recover(self, step: Step) -> str:
+        """A recovery takes its backup from settled nodes, so the model's writes are not at risk."""
+        if step.verb != "import-backup":
+            self._claims.doubt_all()
+            await self._settler.settle()
+            self._shared.note_lost_disk(step.node)  # a new identity drops the open invites
+        return await recover(self._session, self._settler, self._backups, step)
 
     async def _hand_over(self, step: Step) -> str:
         """The operator first clears what would stop the retirement, as its plan asks."""

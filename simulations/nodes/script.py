@@ -99,6 +99,7 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "end": ("agent", "token", "text"),
     "way": ("regions", "holders", "residency", "peer-residency", "interest"),
     "state": ("freed-disk", "mistyped-rule", "reverted"),
+    "copy": ("remount",),
 }
 """The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers.
 
@@ -130,6 +131,14 @@ DEPLOYMENT_VERBS: Final[Mapping[str, tuple[str, str]]] = {
 }
 ADDED_OPTIONS: Final = ("amid", "rule", "regional")
 """Only `simulations.nodes.deployments.generator` draws these."""
+
+RECOVERY_VERBS: Final[Mapping[str, tuple[str, str]]] = {
+    "copy-home": ("", "copy"),
+    "fork-log": ("count", ""),
+    "forget-after-restore": ("", ""),
+    "import-after-restore": ("", ""),
+    "import-backup": ("", "first"),
+}
 
 SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "host-store": ("", "project key ttl about"),
@@ -167,6 +176,7 @@ GENERAL_VERBS: Final = (
 VERBS: Final[Mapping[str, tuple[str, str]]] = {
     **SHARING_VERBS,
     **DEPLOYMENT_VERBS,
+    **RECOVERY_VERBS,
     "sync": ("in", "scope about change amid"),
     "remember": ("in", f"scope about tag ttl via size {_CALL}"),
     "put": ("in key", f"scope about tag ttl if via size {_CALL}"),

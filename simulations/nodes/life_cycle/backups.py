@@ -4,6 +4,8 @@ evidence bundles, which a node imports. Neither may revive what was erased meanw
 from __future__ import annotations
 
 import shutil
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
@@ -65,9 +67,33 @@ class Backups:
         await self._session.call(node, "backup", path=str(self._folder(node)))
 
     async def restore(self, node: str) -> None:
-        """Ends the other faults first, because the restored node needs its issuer. What the node
-        had forgotten, or had queued a forget of, must stay forgotten, and its policies stay."""
-        world, home = self._world, self._world.machines[node].home.path
+        """`hive restore`. The operator deletes the previous store, which can have texts that the
+        model no longer counts."""
+        async with self.new_identity(node):
+            shutil.rmtree(await self.replace_store(node))
+            await self._world.restart(node)
+
+    async def replace_store(self, node: str) -> Path:
+        """Stops the node, and returns its previous store. It also ends the other faults, because
+        the restored node needs its issuer."""
+        world = self._world
+        home = world.machines[node].home.path
+        await world.stop(node)
+        world.heal()
+        for other in (each for each in world.names if each != node):
+            await world.restart(other)
+        homes.mark_as_original(world.machines[node])
+        stage_backup(home, self._folder(node), lambda message: None)
+        previous = swap_in_staged(home)
+        assert previous is not None
+        return previous
+
+    @asynccontextmanager
+    async def new_identity(self, node: str) -> AsyncIterator[None]:
+        """The block restores or copies a running node, and starts it again. What the node had
+        forgotten, or had queued a forget of, must stay forgotten, and its policies stay."""
+        world = self._world
+        self._session.is_calm = False
         before = self._observer.model(node).seen_by(None)
         known = set(self._observer.writes.values())
         voters = voters_of(self._session, node)
@@ -75,15 +101,7 @@ class Backups:
         identity = self._session.note_lost(node)
         self._session.key_changes[node] += 1
         self._observer.expired_before_restore[node] = self._expired_and_removed(node)
-        await world.stop(node)
-        world.heal()
-        for other in (each for each in world.names if each != node):
-            await world.restart(other)
-        homes.mark_as_original(world.machines[node])
-        stage_backup(home, self._folder(node), lambda message: None)
-        if previous := swap_in_staged(home):
-            shutil.rmtree(previous)  # it can have texts that the model no longer counts
-        await world.restart(node)
+        yield
         lost = sorted(policies - self._policies(node))
         self._session.expect("P6", node, "policies lost in a restore", lost, [])
         await world.snapshot(node)  # an older image has the node's former identity
