@@ -85,7 +85,9 @@ _OPTIONS: Final = (
         help="Whether double quotes enclose cells.  [default: yes, unless a TSV shows otherwise]",
     ),
     click.option(
-        "--columns", metavar="NAME,...", help="The column names of a table that has no header."
+        "--columns",
+        metavar="NAME,...",
+        help="The column names, if a table's header is missing or unclear.",
     ),
     click.option(
         "--date-order",

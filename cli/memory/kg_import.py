@@ -138,6 +138,8 @@ def _run(
     from hive.importers.patience import with_patience
 
     if job.dry_run and not (job.has_node or typed_flags("--namespace", "--agent", "--home")):
+        for error in filter(None, (document.date_error for document in documents)):
+            raise error
         return Outcome(Report(links=sum(len(document.links) for document in documents)), {}, {})
     with job.connected() as (client, marks):
         destinations = job.destinations(client, marks, None if readers is None else documents)

@@ -1,7 +1,7 @@
 """The date reader of every importer: ISO 8601, Unix times, and what spreadsheets write.
 
 A value is read only if all of it has a known form. Lenient parsers find a date in nearly any text:
-dateutil reads `15-17 Jan 2026` as 20:26 on 17 January 2015.
+dateutil reads `15-17 Jan 2026` as 20:26 on 17 January 2015, and dateparser as one day.
 """
 
 from __future__ import annotations
@@ -67,7 +67,10 @@ _REWRITTEN: Final = (
 )
 """Turns the dates of `date` and git, of web server logs and of Exif into one of those forms."""
 _NAMED_MONTH: Final = rf"{_NAME}[-/ ](?:de )?(?P<year>\d{{4}})"
-_DOTTED_DATE: Final = re.compile(r"(?<![\w.])(\d\d?)\.(\d\d?)\.\d{4}(?!\d)")
+_DOTTED_DATE: Final = re.compile(
+    r"(?<![\w.])(?!\d\.\d\d\.\d\d(?!\d))(\d\d?)\. ?(\d\d?)\. ?(?:\d{4}|\d\d)(?!\.?\d)"
+)
+"""It leaves out `1.13.10`, which is more often a version."""
 _NUMERIC_DATE: Final = re.compile(
     r"(?<![\w/.-])(\d\d?)(\\?/|-)(\d\d?)\2(\d{4}|\d\d)(?![\d/-])"  # JSON may escape a slash
 )
@@ -91,12 +94,17 @@ class Period(NamedTuple):
 class DateReader:
     """Reads the dates of one file, whose text decides whether `01/02/2026` is day first.
 
-    The user's `order`, one of `ORDERS`, comes before the text.
+    The user's `order`, one of `ORDERS`, comes before the text. With `assumes_day_first`, an
+    unsettled date with dots has its day first, and `assumed` keeps the error instead.
     """
 
-    def __init__(self, text: str = "", order: str | None = None) -> None:
+    def __init__(
+        self, text: str = "", order: str | None = None, *, assumes_day_first: bool = False
+    ) -> None:
         self._text = text
         self._order = order
+        self._assumes_day_first = assumes_day_first
+        self.assumed: AmbiguousDate | None = None
 
     def period(self, value: object, name: str) -> Period | None:
         """None for an absent date; raises `ConfigError` for one that is invalid or ambiguous."""
@@ -156,19 +164,26 @@ class DateReader:
             order = "mdy"
         elif first > 12 or first == second:
             order = "dmy"
-        elif parts["separator"] == ".":
-            order = "mdy" if self._dotted_orders == {"mdy"} else "dmy"
         else:
-            same_form = self._orders.get((parts["separator"], is_short))
-            orders = same_form or set().union(*self._orders.values())
-            if len(orders) != 1:
-                raise AmbiguousDate(
-                    f"{described} is ambiguous: the file does not show if the day is first",
-                    hint="pass `--date-order dmy` if it is, or else `--date-order mdy`",
-                )
-            (order,) = orders
+            order = self._order_in_file(parts["separator"], described, is_short=is_short)
         fields = {"d": "day", "m": "month", "y": "year"}
         return {fields[letter]: number for letter, number in zip(order, numbers, strict=True)}
+
+    def _order_in_file(self, separator: str, described: str, *, is_short: bool) -> str:
+        if separator == ".":
+            orders = self._dotted_orders
+        else:
+            orders = self._orders.get((separator, is_short)) or set().union(*self._orders.values())
+        if len(orders) == 1:
+            return min(orders)
+        error = AmbiguousDate(
+            f"{described} is ambiguous: the file does not show if the day is first",
+            hint="pass `--date-order dmy` if it is, or else `--date-order mdy`",
+        )
+        if separator != "." or not self._assumes_day_first:
+            raise error
+        self.assumed = self.assumed or error
+        return "dmy"
 
     @cached_property
     def _orders(self) -> dict[tuple[str, bool], set[str]]:
@@ -181,7 +196,6 @@ class DateReader:
 
     @cached_property
     def _dotted_orders(self) -> set[str]:
-        """Only whole years count, because `1.13.10` is more often a version."""
         dates = _DOTTED_DATE.finditer(self._text)
         return {_clear_order(int(date[1]), int(date[2])) for date in dates} - {""}
 

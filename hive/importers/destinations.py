@@ -22,7 +22,7 @@ from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import link_row, text_rows
 from hive.importers.rows.moves import MoveFinder
 from hive.importers.rows.notes import possible_rows
-from hive.importers.rows.planning import State
+from hive.importers.rows.planning import Row, State
 from hive.importers.rows.renames import file_id
 from hive.importers.rows.sources import Sources
 from hive.importers.scope import Scope
@@ -123,18 +123,19 @@ class Destinations:
         return any(record.state is State.CURRENT for record in at.history.records(source.id))
 
     def _follow_moves(self, at: Destination, new: Sequence[Path], others: Set[Path]) -> None:
-        def contents_of(path: Path, source: Source) -> set[str]:
+        def rows_of(path: Path, source: Source) -> list[Row]:
             if source.kind.has_links:
-                links = self._graphs[path].links if path in self._graphs else ()
-                return {link_row(link).content for link in links}
+                return list(map(link_row, self._graphs[path].links if path in self._graphs else ()))
             with suppress(LocalError):  # then it is not the file that was imported
                 document = files.read(path, path.name, self._encoding, at.reading_of(source))
-                return {row.content for row in possible_rows(document, text_rows(document, ())[0])}
-            return set()
+                return possible_rows(document, text_rows(document, ())[0])
+            return []
 
         by_path = {hash_path(real_path(path)): path for path in new}
         taken = (hash_path(real_path(path)) for path in others)
-        finder = MoveFinder(at.history, at.sources, self.scope, by_path, taken, contents_of)
+        finder = MoveFinder(
+            self._client, at.history, at.sources, self.scope, by_path, taken, rows_of
+        )
         if moves := finder.moves():
             at.moves = moves
             at.sources = Sources(at.history, at.target, self.scope.with_moves(moves))

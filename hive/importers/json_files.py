@@ -13,8 +13,8 @@ from hive.errors import ConfigError
 from hive.importers.edges.columns import end_names
 from hive.importers.edges.json_graphs import graph_in
 from hive.importers.formats import records
-from hive.importers.formats.json_values import InvalidJson, values_of
-from hive.importers.model import Document, Edits, UnknownFormat, located
+from hive.importers.formats.json_values import InvalidJson, OversizedJson, values_of
+from hive.importers.model import ITEM_COUNT_MAX, Document, Edits, Rules, UnknownFormat, located
 from hive.importers.products import (
     ai_memory,
     chatgpt,
@@ -44,15 +44,19 @@ def read(document: Document, text: str) -> None:
     if host := transcripts.reader_of_lines(text):
         host.read_all(document, transcripts.records_of(document, text))
         return
-    document.require_few(_OBJECT_LINE.finditer(text), len(text) // 3)  # faster than decoding
-    uncounted = Document(document.path, document.name)
-    document.require_few(_records(uncounted, text), text.count(",") + text.count("\n") + 1)
+    document.require_few_matches(_OBJECT_LINE, text)  # faster than decoding
+    if text.count(",") + text.count("\n") >= ITEM_COUNT_MAX:
+        places = (place for place, _ in _records(Document(document.path, document.name), text))
+        for place in islice(places, ITEM_COUNT_MAX, ITEM_COUNT_MAX + 1):
+            with located(place):
+                document.require_room(ITEM_COUNT_MAX + 1, 0)
     found = _records(document, text)
     first = list(islice(found, transcripts.PREAMBLE_COUNT_MAX))
     if host := transcripts.reader_of(value for _, value in first):
         host.read_all(document, transcripts.objects_of(document, chain(first, found)))
         return
     is_known = any(isinstance(value, str) or _reader_of(value) for _, value in first)
+    readers = set()
     for place, value in chain(first, found):
         record = {"text": value} if isinstance(value, str) else value
         reader = _reader_of(record)
@@ -73,6 +77,9 @@ def read(document: Document, text: str) -> None:
             if reader is None:
                 raise ConfigError(f"the record {_UNKNOWN}", hint=_HINT)
             reader.read(document, record, place)
+        readers.add(reader)
+    if readers == {claude_projects} and document.reading.rules is not Rules.LEGACY:
+        document.paragraphs = range(len(document.items))
 
 
 def _is_empty(document: Document, record: object) -> bool:
@@ -109,6 +116,9 @@ def _records(document: Document, text: str) -> Iterator[tuple[str, object]]:
             for number, each in numbered:
                 is_known = is_known or isinstance(each, str) or bool(_reader_of(each))
                 yield f"{document.name}:{number}", each
+    except OversizedJson as error:
+        message = f"{document.name}:{error.line} is too large: {error}"
+        raise (ConfigError if is_known else UnknownFormat)(message, hint=error.hint) from None
     except InvalidJson as error:
         message = f"{document.name}:{error.line} is not JSON ({error})"
         raise (ConfigError if is_known else UnknownFormat)(message, hint=_HINT) from None

@@ -57,7 +57,7 @@ class LinkFile:
             encoding = declared[1].decode()
         self._text = unfenced(decode(name, content, encoding))
         self._reading = reading or Reading()
-        self._dates = DateReader(self._text, self._reading.date_order)
+        self._dates = DateReader(self._text, self._reading.date_order, assumes_day_first=True)
         self._inclusive_end = inclusive_end
         self._findings = Findings()
         self.exported = ExportedState()
@@ -105,11 +105,14 @@ class LinkFile:
 
     def document(self, path: Path, name: str) -> Document:
         """Reads the whole file. `name` is what sources call it."""
-        document = Document(path, name)
+        document = Document(path, name, reading=self._reading)
         first: dict[tuple[object, ...], tuple[str, Fact]] = {}
         conflicts = []
         for place, fact in self._placed_facts():
             document.add_link(fact, f"{name}:{place.rpartition(' ')[2]}")
+            if (error := self._dates.assumed) and not document.date_error:
+                message = f"{self._name}, {place}: {error}"
+                document.date_error = ConfigError(message, hint=error.hint)
             earlier_place, earlier = first.setdefault(fact[:4], (place, fact))
             if earlier.valid_until_ms != fact.valid_until_ms:
                 conflicts.append(f"{earlier_place} and {place}")

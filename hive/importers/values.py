@@ -11,10 +11,13 @@ from typing import Any, Final, TypeVar
 
 from hive.errors import ConfigError
 from hive.importers.dates import MISSING, DateReader
+from hive.importers.formats.json_values import decoded_size
 from hive.importers.text import require_ordered_marks
 
 T = TypeVar("T")
 
+_SPLIT_COUNT_MAX: Final = 65_536
+"""Far more tags than a memory can have."""
 _TYPE_NAMES: Final[dict[type, str]] = {str: "text", list: "an array", dict: "an object"}
 
 
@@ -68,6 +71,7 @@ def nested(value: object) -> object:
     """The array or object in a cell that holds JSON; any other value as it is."""
     if isinstance(value, str) and value.startswith(("[", "{")):
         with suppress(ValueError, RecursionError):
+            decoded_size(value)
             return json.loads(value)
     return value
 
@@ -76,5 +80,6 @@ def tags_of(value: object) -> list[str]:
     """Tags from an array, or from text separated by commas, semicolons or bars."""
     value = nested(value)
     if isinstance(value, str):
-        return [tag for each in re.split("[,;|]", value) if (tag := each.strip().strip("[]'"))]
+        parts = re.split("[,;|]", value, maxsplit=_SPLIT_COUNT_MAX)
+        return [tag for each in parts if (tag := each.strip().strip("[]'"))]
     return [typed(tag, str, "tags[]") for tag in typed(value, list, "tags") if tag != ""]

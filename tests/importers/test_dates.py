@@ -60,10 +60,10 @@ def test_other_dates_or_the_user_settle_the_order(text):
 
 @pytest.mark.parametrize(
     ("name", "content"),
-    [("a.csv", "text,date\na,01/02/2024"), ("a.json", [{"text": "a", "date": "01/02/2024"}])],
+    [("a.csv", "text,date\na,01.02.2024"), ("a.json", [{"text": "a", "date": "01/02/2024"}])],
 )
 def test_a_record_with_an_ambiguous_date_is_refused(parsed, name, content):
-    with pytest.raises(ConfigError, match=rf"{name}:\d: date '01/02/2024' is ambiguous"):
+    with pytest.raises(ConfigError, match=rf"{name}:\d: date '01.02.2024' is ambiguous"):
         parsed(name, content)
     (item,) = parsed(name, content, date_order="dmy").items
     assert format_time(item.created_at_ms) == "2024-02-01T00:00:00Z"
@@ -73,14 +73,15 @@ def test_a_named_month_is_that_whole_month():
     assert DateReader().period("January 2026", "date") == DateReader().period("2026-01", "date")
 
 
-@pytest.mark.parametrize(
-    ("file", "day"),
-    [
-        ("", "02-01"),
-        ("1.13.10", "02-01"),
-        ("01.13.2024", "01-02"),
-        ("1.13.2024 13.1.2024", "02-01"),
-    ],
-)
-def test_with_dots_the_day_is_first_unless_the_file_shows_otherwise(file, day):
-    assert read("01.02.2024", file)[5:10] == day
+def test_only_other_dates_with_dots_settle_one_with_dots():
+    for file in ("13.01.2024", "13. 1. 2024", "on 13.01.24."):
+        assert read("01.02.2024", file)[5:10] == "02-01"
+    assert read("01.02.2024", "01.13.2024")[5:10] == "01-02"
+    for file in ("", "1.13.10", "10.20.30.40", "1/13/2024", "1.13.2024 13.1.2024"):
+        with pytest.raises(AmbiguousDate):
+            read("01.02.2024", file)
+
+
+def test_front_matter_reads_a_date_with_dots_day_first(parsed):
+    (item,) = parsed("a.md", "---\ndate: 01.02.2024\n---\nText").items
+    assert format_time(item.created_at_ms) == "2024-02-01T00:00:00Z"

@@ -7,6 +7,7 @@ import pytest
 
 from cli.memory.import_job import Job
 from hive.importers.model import Reading, Rules
+from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History
 from tests.support.importers.spaces import write
 
@@ -123,6 +124,11 @@ LEGACY_TABLES = {
     "ambiguous dates": ("text,date", "{n},01/02/2024"),
     "delimiter": ("Teil;Preis;Rest\nPumpe;1,5;\nVentil;3,2;defekt", "{n};12,50;"),
     "tie": ("part;price, EUR", "{n};12,50"),
+    "title": ("Staff, May\nname,city", "{n},Linz"),
+    "short header": ("name,city\nAnn,Graz,cook", "{n},Linz,porter"),
+    "doubtful header": ("Who,Where\nAnn,Graz,cook", "{n},Linz,porter"),
+    "one column": ("name\nWeller, Ann", "{n}, Bo"),
+    "dotted dates": ("text,valid_from", "{n},01.02.2024"),
     "oversized": ("text,title", "{n}," + "t" * 2_000),
 }
 
@@ -144,6 +150,19 @@ def test_a_legacy_source_loses_duplicates_and_reveals_nothing(space, kind, is_mo
         assert (counts, report["removed"], report["forgotten"]) == ([1, 1, 0, 0], 0, 1)
     assert report["imported"] == 0
     assert space.client.history(id_of(space, "plain"))["memories"][-1]["id"] == first
+
+
+def test_only_a_legacy_source_of_links_assumes_that_the_day_is_first(space):
+    links = "subject,relation,object,valid_from\n{},r,b,01.02.2024\n"
+    with patch.object(Changes, "_require_settled_dates"):
+        write("old.csv", links.format("a"))
+        space.load_links("old.csv")
+    assert space.load_links("old.csv", None, "--sync")["written"] == 0
+    write("new.csv", links.format("c"))
+    for _ in range(2):
+        said = space.fail("kg", "import", "new.csv")
+        assert "line 2: valid_from '01.02.2024' is ambiguous" in said
+        space.load_links("new.csv", None, "--date-order", "mdy")
 
 
 @pytest.mark.parametrize(("options", "count"), [((), 1), (("--keep-old",), 0)])

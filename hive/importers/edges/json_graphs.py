@@ -19,7 +19,7 @@ from hive.importers.edges.columns import (
 )
 from hive.importers.edges.nodes import Nodes, named_edge, node_names, with_names
 from hive.importers.edges.sniffing import rdf_error
-from hive.importers.formats.json_values import InvalidJson, Value, values_of
+from hive.importers.formats.json_values import InvalidJson, OversizedJson, Value, values_of
 from hive.importers.products import ai_memory, mcp_memory
 from hive.importers.values import objects
 
@@ -49,6 +49,9 @@ def rows(name: str, text: str, findings: Findings) -> Iterator[Row]:
                 yield from _graph_rows(graph, findings)
             else:
                 yield _row(_place(found), value, {})
+    except OversizedJson as error:
+        message = f"{name}, line {error.line} is too large: {error}"
+        raise ConfigError(message, hint=error.hint) from None
     except InvalidJson as error:
         message = f"{name}, line {error.line}: invalid JSON ({error})"
         raise ConfigError(message, hint=FIELDS_HINT) from None

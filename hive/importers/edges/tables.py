@@ -20,7 +20,7 @@ from hive.importers.edges.columns import (
 )
 from hive.importers.edges.headerless import infer_columns, parse_attributes, split_attributes
 from hive.importers.edges.nodes import Nodes, node_names, with_names
-from hive.importers.formats import delimited
+from hive.importers.formats import delimited, headers
 from hive.importers.formats.delimited import SAMPLE_LINE_COUNT, Table
 from hive.importers.model import Header, LastRow, Reading
 from hive.importers.text import lines_with_ends
@@ -39,13 +39,13 @@ def find_table(name: str, text: str, reading: Reading) -> Table | None:
     return delimited.find_table(name, text, reading, _header)
 
 
-def _header(rows: Sequence[delimited.Row]) -> delimited.Row | None:
+def _header(rows: Sequence[headers.Row]) -> headers.Row | None:
     """The first row that names both ends of an edge. Hive's own names have priority."""
-    headers = [row for row in rows[:HEADER_ROW_MAX] if end_names(tuple(row.cells))]
-    if own := [row for row in headers if has_own_names(row.cells)]:
+    named = [row for row in rows[:HEADER_ROW_MAX] if end_names(tuple(row.cells))]
+    if own := [row for row in named if has_own_names(row.cells)]:
         return own[0]
     # Below a full row, a line such as `start,antonym,end` is data.
-    for header in headers[:1]:
+    for header in named[:1]:
         above = (row.cells for row in rows if row.line < header.line)
         if not any(len(cells) == 3 and all(cells) for cells in above):
             return header
@@ -65,7 +65,7 @@ def list_rows(name: str, text: str, reading: Reading, findings: Findings) -> Ite
     delimiter, line, columns = _inferred_layout(name, text, reading.delimiter)
     # Such lists are usually unquoted, so a stray quote must not swallow the lines after it.
     is_quoted = delimiter not in "\t|" if reading.quotes is None else reading.quotes
-    table = Table(name, text, delimiter, is_quoted, delimited.Row(line, columns, len(columns)))
+    table = Table(name, text, delimiter, is_quoted, headers.Row(line, columns, len(columns)))
     if line:
         return table_rows(table, findings)
     findings.notes.add(
@@ -143,7 +143,7 @@ def _pair_rows(table: Table) -> Iterator[Row]:
             width = len(cells)
             while not cells[-1].strip():
                 cells.pop()
-            yield _edge(table, delimited.Row(number, cells, width))
+            yield _edge(table, headers.Row(number, cells, width))
             continue
         try:
             yield Row(place, edge_pairs(cells[0], cells[1], parse_attributes(attributes)))
@@ -169,7 +169,7 @@ def _rows(table: Table, findings: Findings) -> Iterator[Row]:
     findings.last_row = LastRow.of(last_line, widths, table.text)
 
 
-def _edge(table: Table, row: delimited.Row) -> Row:
+def _edge(table: Table, row: headers.Row) -> Row:
     names = table.header.cells
     cells = row.cells + [""] * (min(row.width, len(names)) - len(row.cells))
     pairs = [(name or "", cell) for name, cell in zip_longest(names, cells) if name or cell]

@@ -3,9 +3,6 @@
 Each delimiter is tried on the start of the file, and gives a header or none. Of those headers the
 first one counts, unless it is a title that happens to contain its delimiter. If several delimiters
 split that line, the one wins that gives the most rows the header's full width. A tie is refused.
-
-A title such as `Stock, March` can be as wide as the table. Two signs must agree to show it: unlike
-the rows, it has a space after each delimiter, and a line below it has words above only numbers.
 """
 
 from __future__ import annotations
@@ -19,6 +16,7 @@ from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
 from hive.errors import ConfigError
+from hive.importers.formats.headers import Row, given_header, name_score
 from hive.importers.model import Reading, Rules, TooLarge
 from hive.importers.text import lines_with_ends
 
@@ -29,25 +27,10 @@ SAMPLE_CHARACTERS: Final = 1_000_000
 COLUMN_COUNT_MAX: Final = 1_000_000
 QUOTE_HINT: Final = "put double quotes around a value that contains the delimiter or a line break"
 _LINE_COUNT_MIN: Final = 8
-_PROSE_LINE_COUNT_MAX: Final = 5
 _NO_DELIMITER: Final = "\x1f"
 _TSV_CELL: Final = r'(?: *+"(?![\t\r\n])(?:[^"]++|"")*+"|[^"\t\r\n]*+)'
 _QUOTED_TSV: Final = re.compile(rf"{_TSV_CELL}(?:[\t\r\n]{_TSV_CELL})*+")
 """What a program writes that quotes: it never leaves a quotation mark elsewhere."""
-_YEAR: Final = re.compile(r"(?:1[5-9]|2[01])\d\d")
-_DIGITS: Final = re.compile(r"-?\d[\d.,]*")
-
-
-class Row(NamedTuple):
-    line: int
-    cells: list[str]
-    """Without the empty ones at the end."""
-    width: int
-    """The number of cells, with the empty ones."""
-    fault: ConfigError | None = None
-    """Set if the line has misplaced quotes."""
-
-
 NO_ROW: Final = Row(0, [], 0)
 HeaderFinder = Callable[[Sequence[Row]], Row | None]
 
@@ -115,17 +98,6 @@ class Table(NamedTuple):
 class _Candidate(NamedTuple):
     table: Table
     below: list[Row]
-    is_prose: bool = False
-    """Whether its header is among the lines that `_prose_line_count` counts."""
-
-    @property
-    def names_numbers(self) -> bool:
-        """Whether the header has only names, and one of them is above two or more numbers only."""
-        names = self.table.header.cells
-        if len(self.below) < 2 or any(map(_is_value, names)):
-            return False
-        columns = zip(names, *(row.cells for row in self.below), strict=False)
-        return any(name and all(map(_DIGITS.fullmatch, cells)) for name, *cells in columns)
 
     @property
     def is_split(self) -> bool:
@@ -147,8 +119,10 @@ class _Candidate(NamedTuple):
         follows_gap = bool(self.below) and self.table.header.line + 1 < self.below[0].line == line
         if follows_gap and other.full_share > self.full_share:
             return True
-        is_above = self.is_prose and self.table.header.line < line
-        if is_above and other.full_share >= self.full_share and other.names_numbers:
+        header = self.table.header
+        is_prose = header.is_spaced and header.line < line and not other.table.header.is_spaced
+        has_names = is_prose and name_score(other.table.header, other.below) > name_score(header)
+        if has_names and other.full_share >= self.full_share:
             return True
         return any(row.line == line and row.width <= 1 for row in self.below)
 
@@ -160,22 +134,19 @@ def find_table(name: str, text: str, reading: Reading, find_header: HeaderFinder
     for delimiter in reading.delimiter or DELIMITERS:
         is_quoted = _is_quoted(name, sample, delimiter, reading)
         table = Table(name, sample, delimiter, is_quoted is not False)
-        rows = readable_rows(table) if reading.delimiter or delimiter in sample else []
-        columns = list(reading.columns or ())
-        header = Row(0, columns, len(columns)) if columns else find_header(rows)
-        prose_count = _prose_line_count(table)
-        found = _candidate(table, header, rows, prose_count)
-        if not (found and (found.is_split or reading.delimiter or [header] == rows[:1])):
+        rows = _sampled_rows(table) if reading.delimiter or delimiter in sample else []
+        header = given_header(reading.columns, rows) if reading.columns else find_header(rows)
+        if not header or header.width <= 1:
             continue
-        candidates.append(found)
-        if found.is_prose:
-            rest = [row for row in rows if row.line > prose_count]
-            lower = _candidate(table, find_header(rest), rest, prose_count)
-            if lower and lower.is_split and lower.names_numbers:
-                candidates.append(lower)
+        below = [row for row in rows if row.line > header.line]
+        found = _Candidate(table._replace(header=header), below)
+        if found.is_split or reading.delimiter or (rows and header.line == rows[0].line):
+            candidates.append(found)
     if not candidates:
         return None
     table = _best(candidates, reading)
+    if doubt := table.header.fault:
+        raise ConfigError(f"{name}:{table.header.line}: {doubt}", hint=doubt.hint)
     is_quoted = _is_quoted(name, text, table.delimiter, reading)
     if is_quoted is None and reading.rules is Rules.CURRENT:
         raise ConfigError(
@@ -186,39 +157,22 @@ def find_table(name: str, text: str, reading: Reading, find_header: HeaderFinder
     return table._replace(text=text, is_quoted=is_quoted is not False)
 
 
-def _candidate(
-    table: Table, header: Row | None, rows: Sequence[Row], prose_count: int
-) -> _Candidate | None:
-    if not header or header.width <= 1:
-        return None
-    below = [row for row in rows if row.line > header.line]
-    return _Candidate(table._replace(header=header), below, 0 < header.line <= prose_count)
-
-
-def _prose_line_count(table: Table) -> int:
-    """How many of the first lines have the delimiter only before a space; 0 if that goes on."""
-    lines = islice(lines_with_ends(table.text), _PROSE_LINE_COUNT_MAX + 1)
-    mark = table.delimiter
-    return next((at for at, line in enumerate(lines) if mark in line.replace(f"{mark} ", "")), 0)
-
-
-def _is_value(cell: str) -> bool:
-    """Years can name columns."""
-    return bool(_DIGITS.match(cell)) and not _YEAR.fullmatch(cell)
-
-
 def single_column(name: str, text: str, reading: Reading) -> Table:
     table = Table(name, text, reading.delimiter or _NO_DELIMITER, reading.quotes is not False)
     if reading.quotes is None:  # with one column, a line is also a row of a TSV
         table = table._replace(is_quoted=_is_quoted(name, text, "\t", reading) is not False)
+    rows = [row for row in _sampled_rows(table._replace(text=_sample_of(text))) if row.cells]
     if reading.columns:
-        return table._replace(header=Row(0, list(reading.columns), len(reading.columns)))
+        return table._replace(header=given_header(reading.columns, rows))
+    has_title = len(rows) > 2 and rows[0].line + 1 < rows[1].line == rows[2].line - 1
+    if has_title and name_score(rows[1], rows[2:]) > name_score(rows[0]):
+        return table._replace(header=rows[1])
     return table._replace(header=next((row for row in table.rows() if row.cells), NO_ROW))
 
 
 def _best(candidates: Sequence[_Candidate], reading: Reading) -> Table:
     headed = [one for one in candidates if not any(map(one.is_title_of, candidates))]
-    line = min(one.table.header.line for one in headed)
+    line = min(filter(None, (one.table.header.line for one in headed)), default=0)
     first = [one for one in headed if one.table.header.line == line]
     full_share = max(one.full_share for one in first)
     best, *tied = (one.table for one in first if one.full_share == full_share)
@@ -246,7 +200,7 @@ def _sample_of(text: str) -> str:
     return text[:end]
 
 
-def readable_rows(table: Table) -> list[Row]:
+def _sampled_rows(table: Table) -> list[Row]:
     """The rows before an unclosed quote, which a wrong delimiter or a cut sample also causes."""
     rows: list[Row] = []
     try:
@@ -254,8 +208,15 @@ def readable_rows(table: Table) -> list[Row]:
     except TooLarge:
         raise
     except ConfigError:
-        return rows
-    return rows
+        pass
+    mark = table.delimiter
+    lines = [line.rstrip(f"{mark}\r\n") for line in lines_with_ends(table.text)]
+    return [
+        row._replace(is_spaced=mark not in lines[row.line - 1].replace(f"{mark} ", ""))
+        if mark in ",;" and len(row.cells) > 1
+        else row
+        for row in rows
+    ]
 
 
 def _is_quoted(name: str, text: str, delimiter: str, reading: Reading) -> bool | None:
@@ -286,31 +247,3 @@ def _irregular_count(widths: Counter[int]) -> int:
 
 def _first_joined_line(table: Table) -> int:
     return next((row.line for row in table.rows() if "\n" in "".join(row.cells)), 1)
-
-
-def likely_header(rows: Sequence[Row]) -> Row | None:
-    """The first row that is as wide as most. Narrower rows above it are titles."""
-    split = [row for row in rows if row.width > 1]
-    if not split:
-        return None
-    ((width, _),) = Counter(row.width for row in split).most_common(1)
-    counts = Counter(len(row.cells) for row in split if len(row.cells) > 1)
-    count = counts.most_common(1)[0][0] if counts else 1
-    wide = (at for at, row in enumerate(rows) if row.width >= width and len(row.cells) >= count)
-    at = next(wide, rows.index(split[0]))
-    row = rows[at]
-    above = rows[at - 1] if at and rows[at - 1].line == row.line - 1 else NO_ROW
-    if len(above.cells) >= len(row.cells):  # only the records end with a delimiter
-        return above
-    values = _values_in(row, rows[min(at + 1, len(rows) - 1)])
-    if values and (sum(map(bool, above.cells)) > 1 or (above.cells and values == len(row.cells))):
-        return above  # it lacks names, and this row is a record
-    return row
-
-
-def _values_in(row: Row, below: Row) -> int:
-    """How many cells have digits in the same pattern as the cell below."""
-    return sum(
-        _is_value(cell) and _DIGITS.sub("0", cell) == _DIGITS.sub("0", lower)
-        for cell, lower in zip(row.cells, below.cells, strict=False)
-    )

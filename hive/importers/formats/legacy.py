@@ -16,7 +16,8 @@ from typing import Final
 
 from hive.errors import ConfigError
 from hive.importers.dates import DateReader
-from hive.importers.formats.delimited import DELIMITERS, Row, Table
+from hive.importers.formats.delimited import DELIMITERS, Table
+from hive.importers.formats.headers import Row
 from hive.importers.formats.records import field_of
 from hive.importers.formats.tables import add_rows
 from hive.importers.model import Document

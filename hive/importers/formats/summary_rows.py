@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final
 
-from hive.importers.formats.delimited import Row
+from hive.importers.formats.headers import Row
 from hive.importers.formats.numbers import NumberColumn
 from hive.importers.model import FileRecord
 from hive.importers.values import is_missing

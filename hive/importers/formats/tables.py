@@ -11,7 +11,8 @@ from typing import Any, Final
 
 from hive.api.calls.content import normalised
 from hive.importers.formats import delimited, records
-from hive.importers.formats.delimited import Row, Table
+from hive.importers.formats.delimited import Table
+from hive.importers.formats.headers import Row, likely_header
 from hive.importers.formats.numbers import NumberColumn
 from hive.importers.formats.summary_rows import SAMPLE_COUNT, summary_warnings, units_line
 from hive.importers.model import (
@@ -44,10 +45,11 @@ def read(document: Document, text: str) -> None:
 
 def _header(reading: Reading, rows: Sequence[Row]) -> Row | None:
     """A row that names the text column is the header, also if it is narrower than the others."""
-    likely = delimited.likely_header(rows)
+    likely = likely_header(rows, is_new=reading.rules is Rules.CURRENT)
     if likely is None:
         return None
-    end = rows.index(likely) + 1 + ("" in likely.cells[1:])  # merged cells group the next row's
+    end = sum(row.line <= likely.line for row in rows)
+    end += "" in likely.cells[1:]  # merged cells group the next row's
     named = [row for row in rows[:end] if any(_is_text(name, reading) for name in row.cells)]
     wide = (
         row for row in named if len(row.cells) > 1 and (row.line <= likely.line or all(row.cells))
@@ -87,7 +89,7 @@ def add_rows(document: Document, table: Table) -> None:
             document.left_out["row above the header"] += 1
         elif row.line == units:
             document.skip(place, f"a row of units ({', '.join(filter(None, row.cells))[:80]})")
-        elif row.cells == header.cells and not row.fault:
+        elif row.line == header.line or (row.cells == header.cells and not row.fault):
             document.left_out.update(["repeated header"] * (row.line > header.line > 0))
         else:
             cells = {name: cell for name, cell in zip(columns, row.cells, strict=False) if cell}

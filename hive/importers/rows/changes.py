@@ -14,7 +14,16 @@ from hive.errors import ConfigError, NotFound, NotPermitted
 from hive.graph.model import Fact
 from hive.importers.digests import link_mark
 from hive.importers.files import has_reading
-from hive.importers.model import Caller, Document, Edits, FileRecord, Item, Options, real_path
+from hive.importers.model import (
+    Caller,
+    Document,
+    Edits,
+    FileRecord,
+    Item,
+    Options,
+    Reading,
+    real_path,
+)
 from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.change import Change
 from hive.importers.rows.conflicts import reconcile
@@ -198,6 +207,7 @@ class Changes:
         links = [change for change in self.all if change.source.kind.has_links]
         erasures = self._erasures(links)
         for change in links:
+            self._require_settled_dates(change)
             self._plan_links(change, erasures)
         for change in self.all:
             self._choose_endings(change)
@@ -210,6 +220,20 @@ class Changes:
         self._pair_leftovers()
         shared.release(self.all)
         shared.write_once(self.texts)
+
+    def _require_settled_dates(self, change: Change) -> None:
+        """A source of links that has no recorded reading keeps reading `01.02.2026` day first."""
+        id = change.source.id
+        document = change.document
+        if change.source.kind is not Kind.LINKS or not document.name:
+            return
+        is_marked = self._target.earlier.exists and any(map(self._is_marked, change.rows))
+        is_known = is_marked or id in self._history.sources
+        if is_known and id not in self._history.readings and not document.reading.date_order:
+            return
+        if document.date_error:
+            raise document.date_error
+        self._history.note_reading(id, Reading())
 
     def _require_choice(self, change: Change) -> None:
         """Without ids, nothing shows whether a table was corrected or replaced by another batch."""

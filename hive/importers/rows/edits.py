@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import SequenceMatcher
-from itertools import chain, islice
+from itertools import chain, islice, product
 from typing import Final, NamedTuple
 
 from hive.importers.formats.numbers import readings
@@ -130,6 +130,15 @@ def find_edits(
 def replaces_name(old: Item, new: Item) -> bool:
     """Whether `new` has another name in place of one of `old`, so it may be about somebody else."""
     return _Words.of(old).is_renamed_in(_Words.of(new))
+
+
+def fills_template(dropped: Sequence[Item], added: Sequence[Item]) -> bool:
+    """Whether a new text is like a dropped one with another name, as in somebody else's form."""
+    return any(
+        old.is_renamed_in(new)
+        and 3 * len(old.passage & new.passage) >= len(old.passage | new.passage)
+        for old, new in product(map(_Words.of, dropped), map(_Words.of, added))
+    )
 
 
 def find_leftovers(dropped: Sequence[Item], added: Sequence[Item]) -> Iterator[tuple[Item, Item]]:

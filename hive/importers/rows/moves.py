@@ -4,7 +4,7 @@ Three things show that a new folder continues a missing one:
 
     a clone     a file has the git origin and relative path that a file of a missing checkout had
     a rename    a file is the same one on disk (`renames.file_id`)
-    a copy      the folder has the old one's name, and most of the old files with all their entries.
+    a copy      the folder has the old one's name, and most of the old files, perhaps edited.
                 A clone may have any name, if the history has no origin for the old folder
 
 All the old folder's sources then move, including those whose file was edited or deleted.
@@ -13,36 +13,48 @@ All the old folder's sources then move, including those whose file was edited or
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import islice
 from pathlib import Path
+from typing import Final
 
+from hive.errors import NotFound, NotPermitted
+from hive.importers.model import Caller, Edits
+from hive.importers.rows.edits import fills_template, find_edits
 from hive.importers.rows.history import History, Source
 from hive.importers.rows.missing import machine_of
-from hive.importers.rows.planning import State
+from hive.importers.rows.planning import Row, State
 from hive.importers.rows.renames import file_id
 from hive.importers.rows.sources import Sources
 from hive.importers.scope import Scope
+from hive.importers.stored import current_item
+
+SAMPLE_COUNT: Final = 20
+"""How many of a file's changed entries are compared with its new ones."""
 
 
 class MoveFinder:
     """All paths are hashed. `new` has the files without a source, and `taken` the others.
 
-    `contents_of` reads a file as a source was read.
+    `rows_of` reads a file as a source was read.
     """
 
     def __init__(
         self,
+        client: Caller,
         history: History,
         sources: Sources,
         scope: Scope,
         new: Mapping[str, Path],
         taken: Iterable[str],
-        contents_of: Callable[[Path, Source], Set[str]],
+        rows_of: Callable[[Path, Source], Sequence[Row]],
     ) -> None:
+        self._client = client
         self._history = history
         self._scope = scope
         self._new = new
-        self._contents_of = contents_of
+        self._rows_of = rows_of
         self._may_exist = sources.finder.may_exist
         own = list(sources.unreached())
         self._gone = [source for source in reversed(own) if self._is_gone(source)]
@@ -109,7 +121,7 @@ class MoveFinder:
         return old, new
 
     def _copied(self) -> Iterator[tuple[str, str]]:
-        root = self._scope.real_folder
+        root = self._scope.real_folder or _parent(next(iter(self._new), ""))
         counts: Counter[str] = Counter()
         namesakes: dict[str, list[tuple[Source, Path]]] = defaultdict(list)
         for source in self._gone if root else ():
@@ -129,13 +141,31 @@ class MoveFinder:
             if (old_origin and new_origin) or not (is_named_alike or may_be_clone):
                 continue
             self._history.records(*(source.id for source, _ in pairs))  # one request for all
-            if 2 * sum(self._has_all(file, source) for source, file in pairs) > counts[folder]:
+            matches = (self._is_version(file, x, may_differ=is_named_alike) for x, file in pairs)
+            needed = counts[folder] // 2 + 1
+            if len(list(islice(filter(None, matches), needed))) == needed:
                 yield folder, root
 
-    def _has_all(self, file: Path, source: Source) -> bool:
-        records = self._history.records(source.id)
-        had = {record.last.content for record in records if record.state is State.CURRENT}
-        return bool(had) and had <= self._contents_of(file, source)
+    def _is_version(self, file: Path, source: Source, *, may_differ: bool) -> bool:
+        """Whether the file has all the source's entries, or else most of them, perhaps edited."""
+        records = [x for x in self._history.records(source.id) if x.state is State.CURRENT]
+        rows = self._rows_of(file, source)
+        contents = {row.content for row in rows}
+        lost = [record for record in records if record.last.content not in contents]
+        if not (lost and may_differ) or source.kind.has_links:
+            return bool(records) and not lost
+        dropped = []
+        for record in lost[:SAMPLE_COUNT]:
+            with suppress(NotFound, NotPermitted):  # just erased, or the agent may not read
+                dropped.append(current_item(self._client, self._history.current_id(record.last.id)))
+        had = {record.last.content for record in records}
+        added = [row.item for row in rows if row.content not in had][: 10 * SAMPLE_COUNT]
+        is_note = any(row.passages for row in rows)  # a table's rows are alike by their columns
+        edits = dict(find_edits(dropped, added, Edits.DOCUMENT)) if is_note else {}
+        if not dropped or fills_template([old for old in dropped if old not in edits], added):
+            return False
+        unmatched_share = 1 - len(edits) / len(dropped)
+        return 2 * unmatched_share * len(lost) < len(records)
 
 
 def _parent(path: str) -> str:

@@ -59,7 +59,7 @@ class Pieces:
         return items if is_split and all(_fits(item.item.text) for item in items) else []
 
     def _item(self, outline: Row, offset: int, trail: list[str], text: str) -> Row:
-        line = int(outline.item.source.rpartition(":")[2]) + offset
+        line = outline.item.line + offset
         heading = f"{HEADING_SEPARATOR.join(trail)}\n\n" if trail else ""
         return self._row(outline, heading + text, f"{self._note.name}:{line}", (text,))
 
@@ -114,7 +114,7 @@ class Pieces:
         else:
             is_sentence = _ITEM.match(first) or not _BLOCK.match(first)
             introduces = bool(is_sentence and _CODE.match(second)) and "```" not in first
-        if not introduces or _headings(block) != _headings(lead_in):
+        if not (introduces and _is_in_same_section(lead_in, block)):
             return None
         text = f"{lead_in.item.text}\n{second}"
         source = lead_in.item.source
@@ -123,6 +123,15 @@ class Pieces:
 
 def _headings(row: Row) -> str:
     return row.item.text.removesuffix(row.passages[0])
+
+
+def _is_in_same_section(first: Row, second: Row) -> bool:
+    """An export can hold several documents, each with its own fields and line numbers."""
+    item = first.item
+    has_same_fields = replace(second.item, text=item.text, source=item.source) == item
+    return (
+        has_same_fields and item.line <= second.item.line and _headings(first) == _headings(second)
+    )
 
 
 def _is_parent(item: Row, after: Row) -> bool:

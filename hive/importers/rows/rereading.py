@@ -77,11 +77,11 @@ def same_rows(
     if previous.records or change.document.records:
         yield from _on_same_line(previous, change)
         return
-    starts = sorted({_line_of(row) for row in change.rows}) if previous.paragraphs else []
+    starts = sorted({row.item.line for row in change.rows}) if previous.paragraphs else []
 
     def place_of(row: Row) -> object:
         if starts:  # a paragraph has all that began before the next one
-            return bisect_right(starts, _line_of(row))
+            return bisect_right(starts, row.item.line)
         return row.identity if row.has_id else (row.item.source, row.item.title, row.item.kind)
 
     places: dict[object, tuple[list[Row], list[Row]]] = defaultdict(lambda: ([], []))
@@ -96,10 +96,6 @@ def same_rows(
         elif olds:
             gone = next((old for old in olds if old.content in lost), None)
             yield from ((gone or olds[min(at, len(olds) - 1)], row) for at, row in enumerate(rows))
-
-
-def _line_of(row: Row) -> int:
-    return int(row.item.source.rpartition(":")[2])
 
 
 def _on_same_line(previous: Document, change: Change) -> Iterator[tuple[Row, Row]]:

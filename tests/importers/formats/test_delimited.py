@@ -46,10 +46,32 @@ def cells(document):
         ("Stock, May\npart,count\nA,3\nB,4\n", 2, "A 3/B 4"),
         ("Stock, May\n\npart,count\nA,3\nB,4\n", 3, "A 3/B 4"),
         ("Stock, Linz, Graz\nBy Ann, 3 May\npart,count\nA,3\nB,4\n", 3, "A 3/B 4"),
-        ("Stock, May\npart;price, net;site\nA;3,5;L\nB;4,2;G\n", 2, "A 3,5 L/B 4,2 G"),
+        ("Stock, May\npart;price, net;site\nA;3,5;L\nB;4;G\n", 2, "A 3,5 L/B 4 G"),
         ("part, count\nA,3\nB,4\nC,5\n", 1, "A 3/B 4/C 5"),
         ("part, site\nA,Linz\nB,Graz\nC,Wels\n", 1, "A Linz/B Graz/C Wels"),
         ("part,count\nA,none\nB,4\nC,5\n", 1, "A none/B 4/C 5"),
+        ("Staff list,,\nName,City,Role\nAnn,Linz,\nBo,Graz,cook\n", 2, "Ann Linz/Bo Graz cook"),
+        ("Staff list\nWho,Where\nAnn,Linz\nBo,Graz\n", 2, "Ann Linz/Bo Graz"),
+        ("Staff, May\nName,City\nAnn,Linz\nBo,Graz\n", 2, "Ann Linz/Bo Graz"),
+        ("Staff, May\nwho,where\nAnn,Linz\n", 2, "Ann Linz"),
+        ("Staff, May\n\nWho,Where\nAnn,Linz\n", 3, "Ann Linz"),
+        ("Staff, May\nName;City, land\nLi, A;Linz\nXu, B;Graz\n", 2, "Li, A Linz/Xu, B Graz"),
+        ("Staff,,May\nName,City,Role\nAnn,Linz,cook\n", 2, "Ann Linz cook"),
+        ("Staff,May,\nName,City,Role\nAnn,Linz,\nBo,Graz,\n", 2, "Ann Linz/Bo Graz"),
+        ("Staff\nName, City\nAnn, Linz\nBo, Graz\n", 2, "Ann Linz/Bo Graz"),
+        ("Stock, May\nBy Ann, 3 May\nPart,Left,Site\nA,3,Linz\n", 3, "A 3 Linz"),
+        ("Scores\nPlayer,1,2,3\nAnn,4,2,6\n", 2, "Ann 4 2 6"),
+        (",Mon,Tue\nAnn,early,late\nBo,off,off\n", 1, "Ann early late/Bo off off"),
+        ("Name,City,\nAnn,Linz,cook\nBo,Graz,porter\n", 1, "Ann Linz cook/Bo Graz porter"),
+        ("Who,Where,\nAnn,Linz,cook\nBo,Graz,cook\n", 1, "Ann Linz cook/Bo Graz cook"),
+        ("name\nWeller, Ann\nLind, Bo\n", 1, "Weller, Ann/Lind, Bo"),
+        ("Note\nOil it\nHello, you\nBye, now\n", 1, "Oil it/Hello, you/Bye, now"),
+        (
+            "Einkauf\nMilch, Ei\nTee, Brot, Salz\nReis, Öl\n",
+            1,
+            "Milch, Ei/Tee, Brot, Salz/Reis, Öl",
+        ),
+        ("Staff\n\nName\nAnn\nBo\n", 3, "Ann/Bo"),
         ("sep=;\na;b\n1,5;2\n", 2, "1,5 2"),
         ("name,city,\nAnn,Linz,12.5\nBo,Graz,3.0\n", 1, "Ann Linz 12.5/Bo Graz 3.0"),
         ("name,city\nAnn,Linz,\nBo,Graz,\n", 1, "Ann Linz/Bo Graz"),
@@ -95,6 +117,25 @@ def test_a_refusal_names_the_row_and_an_option_that_works(
         parsed("a.csv", text)
     assert option in refused.value.hint
     assert cells(parsed("a.csv", text, **reading)) == rows
+
+
+@pytest.mark.parametrize(
+    ("text", "upper", "missing", "lower"),
+    [
+        ("Staff, May\nWho,Where\nAnn,Linz\n", "Staff,May", "", "Who,Where"),
+        ("Staff,May\nName,City\nAnn,Linz\n", "Staff,May", "", "Name,City"),
+        ("Guest\nWeller, Ann\nLind, Bo\n", "Guest", "", "Weller,Ann"),
+        ("Who,Where\nAnn,Linz,cook\nBo,Graz,porter\n", "Who,Where", ",Job", "Ann,Linz,cook"),
+        ("Who;Job, now;\nAnn;cook;x\nBo;porter;y\n", "Who,Job,now", "", "Ann,cook,x"),
+    ],
+)
+def test_a_doubtful_header_is_refused_and_both_hints_work(parsed, text, upper, missing, lower):
+    with pytest.raises(ConfigError, match=r"a.csv:\d: the header may be line 1 or") as refused:
+        parsed("a.csv", text)
+    for line, names, rest in ((1, upper, missing), (2, lower, "")):
+        assert f"--columns '{names}'" in refused.value.hint
+        document = parsed("a.csv", text, columns=tuple(f"{names}{rest}".split(",")))
+        assert (document.header.line, len(document.records)) == (line, 3 - line)
 
 
 def test_columns_supply_a_missing_header(parsed):

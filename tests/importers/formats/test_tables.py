@@ -9,7 +9,7 @@ from tests.importers.formats.helpers import MAY, texts
 
 @pytest.mark.parametrize("delimiter", ",;\t|")
 def test_tables(parsed, delimiter):
-    table = 'Hives\n\nText~Tags~Date~Yard\n"a, ""b""\nc"~"x;y"~01.05.2024~east\n~~~\n'
+    table = 'Hives\n\nText~Tags~Date~Yard\n"a, ""b""\nc"~"x;y"~2024-05-01~east\n~~~\n'
     (item,) = parsed("a.csv", table.replace("~", delimiter)).items
     assert (item.text, item.tags, item.source) == ('a, "b"\nc', ("x", "y"), "a.csv:4")
     assert (item.created_at_ms, item.metadata) == (MAY, '{"Yard":"east"}')

@@ -56,6 +56,28 @@ def test_an_edited_passage_of_a_moved_folder_gets_a_new_version(space, move, new
     assert len(space.texts()) == space.load(imported, None, "--sync")["known"] == 3
 
 
+@pytest.mark.parametrize("imported", ["", "/gate.md"])
+def test_a_moved_folder_continues_even_if_every_file_has_changed(space, imported):
+    fill("old/vault")
+    space.load(f"old/vault{imported}")
+    count = len(space.texts())
+    copy_and_delete("old", "new")
+    for name, text in NOTES.items():
+        write(f"new/vault/{name}", text.replace(".", " again."))
+    assert space.load(f"new/vault{imported}")["updated"] == len(space.texts()) == count
+
+
+@pytest.mark.parametrize("other", ["Patient: Bert\n\nNo allergies.\n\nCall first.", "Unrelated"])
+def test_another_folder_of_the_same_name_continues_nothing(space, other):
+    Path("anna").mkdir()
+    Path("bert").mkdir()
+    space.load("anna/forms/a.md", "Patient: Anna\n\nNo allergies.\n\nCall first.")
+    shutil.rmtree("anna")
+    write("bert/forms/a.md", other)
+    done = space.load("bert/forms", None, "--sync", "--yes")
+    assert (done["updated"], done["removed"]) == (0, 0)
+
+
 @pytest.mark.parametrize("options", [(), ("--sync",)])
 def test_ending_a_paragraph_after_a_move_needs_yes(space, options):
     fill("old")

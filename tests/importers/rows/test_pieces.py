@@ -1,14 +1,17 @@
 """Joined lead-ins and split outlines, with erasures and with sources that have paragraphs."""
 
+import json
 from contextlib import contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
 import pytest
 
+from cli.memory.import_job import Job
 from hive.importers.files import _read_note
 from hive.importers.formats.legacy import LegacyDateReader
 from hive.importers.model import Reading, Rules
+from hive.importers.rows.history import History
 from hive.wire.randomness import Stream
 
 LEAD = "Back up the keys of Ann Weller every week, like this:"
@@ -60,6 +63,30 @@ def test_a_lead_in_stays_with_its_block(space, lead_in, block, is_joined):
     expected = [f"{lead_in}\n{block}"] if is_joined else [lead_in, block]
     assert space.texts() == sorted(f"Ops\n\n{text}" for text in expected)
     assert space.load("a.md", None, "--sync")["known"] == len(expected)
+
+
+def project(*contents):
+    docs = [{"filename": f"{at}.md", "content": text} for at, text in enumerate(contents)]
+    return json.dumps([{"uuid": "p", "name": "Plant", "docs": docs}])
+
+
+def test_the_documents_of_a_claude_project_are_joined_and_split_apart_from_each_other(space):
+    space.load("a.json", project(note(LEAD, CODE, "Then run:"), "```\nls\n```", OUTLINE))
+    assert {f"{LEAD}\n{CODE}", "Then run:", KEY} <= set(space.texts())
+    assert space.load("a.json", None, "--sync")["known"] == len(space.texts()) == 44
+
+
+def test_a_legacy_claude_project_keeps_its_pieces_and_its_erasures(space):
+    content = project(note(LEAD, CODE, "Then run:", "```\nls\n```"), OUTLINE)
+    with patch.object(Job, "reading", Reading(Rules.LEGACY)), patch.object(History, "note_reading"):
+        space.load("a.json", content)
+    forget(space, "Ann Weller")
+    forget(space, "Boiler")
+    before = space.texts()
+    assert space.load("a.json", None, "--sync")["imported"] == 0
+    assert space.texts() == before
+    space.load("b.json", content.replace("Plant", "Copy"))
+    assert not any("Weller" in text or "Boiler" in text for text in space.texts())
 
 
 def test_a_long_outline_is_split_and_a_long_item_names_its_parent(space):
