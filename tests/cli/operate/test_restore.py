@@ -9,6 +9,7 @@ from hive.moving.switch import Switch
 from hive.node.home import Home, initialise
 from hive.node.identity.reseed import is_store_empty
 from hive.store.lmdb.folder import replace_store
+from tests.store.lmdb.helpers import with_spare_pages
 from tests.support.cli.shell import Laptop
 
 
@@ -49,6 +50,20 @@ def test_forgets_survive_an_interrupted_restore(
     assert done.exit_code == 0, done.output
     assert laptop.ask("show", told)["state"] == "forgotten"
     assert laptop.ask("recall", "gate code")["hits"] == []
+
+
+def test_forgets_survive_a_restore_over_a_killed_store_with_spare_pages(
+    laptop: Laptop, tmp_path: Path
+) -> None:
+    """A batch and a forget that shared a transaction could leave such pages."""
+    told = laptop.ask("remember", "Ann Weller has diabetes")["id"]
+    laptop.ask("remember", "Dogs are welcome")
+    laptop.ask("backup", str(tmp_path / "monday"))
+    laptop.ask("forget", told)
+    with_spare_pages(laptop.home / "store")
+    (laptop.home / "store" / "hive.lock").write_text("4711\n")  # as a killed node leaves it
+    laptop.ask("restore", str(tmp_path / "monday"))
+    assert [memory["text"] for memory in laptop.ask("list")["memories"]] == ["Dogs are welcome"]
 
 
 def test_a_store_that_was_moved_aside_can_replace_a_missing_one(

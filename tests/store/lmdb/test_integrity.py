@@ -10,9 +10,8 @@ from hive.memory.deltas.log import head_after
 from hive.memory.deltas.run import joined
 from hive.protocol.ports import DropMeta, PutMeta, PutRun
 from hive.store.lmdb.integrity import WALK_BYTES_MAX
-from hive.store.lmdb.schema import meta_key
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig, open_environment
-from tests.store.lmdb.helpers import filled, refusal_of
+from tests.store.lmdb.helpers import filled, refusal_of, with_spare_pages
 from tests.support.store.store_deltas import chain_of, forgetting
 
 
@@ -62,17 +61,6 @@ def test_a_corrupted_page_is_detected_at_open(tmp_path: Path, page: int) -> None
         file.seek(page * 4_096)
         file.write(b"\xa5" * 512)
     assert "damaged" in str(refusal_of(tmp_path))
-
-
-def with_spare_pages(folder: Path) -> Path:
-    """A store with a small value in the ten overflow pages of a larger one."""
-    LmdbStore(folder).close()
-    env, tables = open_environment(folder, LmdbStoreConfig())
-    with env, env.begin(write=True) as txn:
-        txn.put(meta_key("note"), bytes(40_000), db=tables.meta)
-        txn.put(meta_key("note"), b"a small value", db=tables.meta)
-    assert "mp_pages" in verify(str(folder))[0]
-    return folder / "data.mdb"
 
 
 def test_a_value_in_more_pages_than_it_needs_is_no_damage(tmp_path: Path) -> None:
