@@ -24,6 +24,7 @@ from hive.importers.values import is_missing
 TITLE_COUNT_MAX: Final = 20
 """A row further down is a record, whatever it says."""
 _NUMBERS_SCORE: Final = 1_000
+_UNIT_CHARACTERS_MAX: Final = 5
 _YEAR: Final = re.compile(r"(?:1[5-9]|2[01])\d\d")
 _DIGITS: Final = re.compile(r"-?\d[\d.,]*")
 _WORD_BREAK: Final = re.compile(r"[ _]")
@@ -82,12 +83,18 @@ def likely_header(rows: Sequence[Row], *, is_new: bool) -> Row | None:
     below = rows[at + 1 :]
     rivals = [x for x in _rivals(rows[:at], row, below) if is_new or _can_head(x, row)]
     if not rivals:
-        has_names_below = is_new and below and _is_like_title(row, below[0])
-        return _in_doubt(row, below[0], row) if has_names_below else row
+        may_be_title = is_new and below and _is_like_title(row, below[0], below[1:])
+        return _in_doubt(row, below[0], row) if may_be_title else row
     rival = max(rivals, key=lambda upper: (_word_score(upper, below), len(upper.cells)))
-    if lead := name_score(row, below) - _word_score(rival, below):
-        return row if lead > 0 else rival
-    if _is_record_of(rival, row, below):
+    lead = name_score(row, below) - _word_score(rival, below)
+    is_record = _is_record_of(rival, row, below)
+    if lead > 0:
+        return row
+    if len(rival.cells) == 1 < rival.width:  # a spreadsheet pads a title in this way
+        is_header = lead < 0 and is_record
+    else:
+        is_header = lead < 0 or is_record
+    if is_header:
         return rival
     follows_gap = rows[at - 1].line < row.line - 1
     return _in_doubt(rival, row, row) if is_new and not follows_gap else row
@@ -123,12 +130,20 @@ def _is_sparse_title(rows: Sequence[Row]) -> bool:
         return False
     first, second, *below = rows
     has_gaps = sum(map(bool, first.cells[1:])) < sum(map(bool, second.cells[1:]))
-    return has_gaps and not _word_score(first, below) and name_score(second, below) > 0
+    is_distinct = len(set(second.cells)) == len(second.cells)  # unlike a survey's second header
+    has_names = name_score(second, below) > 0 and not _word_score(first, below)
+    return has_gaps and is_distinct and has_names
 
 
-def _is_like_title(row: Row, lower: Row) -> bool:
-    """Whether it has no common name, while the row below has mostly such."""
-    return not _common_count(row) and 2 * _common_count(lower) > max(len(lower.cells), row.width)
+def _is_like_title(row: Row, lower: Row, below: Sequence[Row]) -> bool:
+    """Whether only the row below it has the signs of a header. Short words there may be units."""
+    if _word_score(row, below) or len(lower.cells) < len(row.cells):
+        return False
+    has_word = any(len(cell) > _UNIT_CHARACTERS_MAX and cell[0].isalpha() for cell in lower.cells)
+    is_full = not any(map(is_missing, lower.cells))
+    if has_word and is_full and len(below) > 2 and name_score(lower, below) >= _NUMBERS_SCORE:
+        return True
+    return 2 * _common_count(lower) > len(lower.cells)
 
 
 def _rivals(above: Sequence[Row], row: Row, below: Sequence[Row]) -> list[Row]:
@@ -146,7 +161,7 @@ def _rivals(above: Sequence[Row], row: Row, below: Sequence[Row]) -> list[Row]:
         elif upper.is_spaced and not row.is_spaced:
             is_rival = _word_score(upper, below) > 0
         else:
-            is_rival = sum(map(bool, upper.cells)) > 1
+            is_rival = sum(map(bool, upper.cells)) > 1 or is_record or _common_count(upper) > 0
         rivals += [upper] * is_rival
     return rivals[::-1]
 
@@ -158,7 +173,8 @@ def _can_head(upper: Row, row: Row) -> bool:
 
 def _is_record_of(upper: Row, row: Row, below: Sequence[Row]) -> bool:
     if upper.width > 1:
-        return _is_record(row, below)
+        filled = list(filter(None, row.cells))
+        return len(set(filled)) < len(filled) or _is_record(row, below)
     is_uneven = row.is_spaced and any(lower.width > row.width for lower in below)
     return is_uneven or _value_count(row, below) == len(row.cells)  # such as 12,50
 

@@ -72,6 +72,8 @@ def cells(document):
             "Milch, Ei/Tee, Brot, Salz/Reis, Öl",
         ),
         ("Staff\n\nName\nAnn\nBo\n", 3, "Ann/Bo"),
+        ("Country,\nChad,65.8\nMali,51.7\n", 1, "Chad 65.8/Mali 51.7"),
+        ("Why?,,How?\nResponse,Other,Response\nA,,3\n", 1, "Response Other Response/A 3"),
         ("sep=;\na;b\n1,5;2\n", 2, "1,5 2"),
         ("name,city,\nAnn,Linz,12.5\nBo,Graz,3.0\n", 1, "Ann Linz 12.5/Bo Graz 3.0"),
         ("name,city\nAnn,Linz,\nBo,Graz,\n", 1, "Ann Linz/Bo Graz"),
@@ -124,6 +126,7 @@ def test_a_refusal_names_the_row_and_an_option_that_works(
     [
         ("Staff, May\nWho,Where\nAnn,Linz\n", "Staff,May", "", "Who,Where"),
         ("Staff,May\nName,City\nAnn,Linz\n", "Staff,May", "", "Name,City"),
+        ("Player name,\nAnn,no\nBo,yes\n", "Player name", ",Active", "Ann,no"),
         ("Guest\nWeller, Ann\nLind, Bo\n", "Guest", "", "Weller,Ann"),
         ("Who,Where\nAnn,Linz,cook\nBo,Graz,porter\n", "Who,Where", ",Job", "Ann,Linz,cook"),
         ("Who;Job, now;\nAnn;cook;x\nBo;porter;y\n", "Who,Job,now", "", "Ann,cook,x"),
