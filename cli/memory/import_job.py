@@ -43,7 +43,7 @@ SHOWN_LENGTH_MAX: Final = 200
 MISSING_COUNT_MAX: Final = 5
 HEADER_COUNT_MAX: Final = 5
 _MISSING_NAME: Final = re.compile("missing:[0-9a-f]{12}")
-"""See `hive.importers.rows.missing`."""
+"""See `hive.importers.rows.locating.missing`."""
 _OPTIONS: Final = (
     click.option("--sync", is_flag=True, help="Also end what the source no longer has."),
     click.option(

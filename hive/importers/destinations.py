@@ -20,11 +20,11 @@ from hive.importers.model import Caller, Document, Options, Reading, Rules, real
 from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import link_row, text_rows
-from hive.importers.rows.moves import MoveFinder
+from hive.importers.rows.locating.moves import MoveFinder
+from hive.importers.rows.locating.renames import file_id
+from hive.importers.rows.locating.sources import Sources
 from hive.importers.rows.notes import possible_rows
 from hive.importers.rows.planning import Row, State
-from hive.importers.rows.renames import file_id
-from hive.importers.rows.sources import Sources
 from hive.importers.scope import Scope
 from hive.memory.projects import Project
 from hive.memory.sharing import PRIVATE_SUFFIX

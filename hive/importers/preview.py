@@ -19,7 +19,7 @@ from hive.importers.rows.change import Change
 from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History, Source
 from hive.importers.rows.planning import Record, Row
-from hive.importers.rows.sketches import passage_of, row_passage
+from hive.importers.rows.withholding.sketches import passage_of, row_passage
 from hive.importers.stored import current_item
 from hive.memory.deltas.metadata import parse_metadata
 

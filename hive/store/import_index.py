@@ -178,7 +178,7 @@ def event_digests(line: str) -> list[str]:
 
 
 def paragraph_digests(sketch: str) -> list[str]:
-    """Its main parts and list items; see `hive.importers.rows.sketches`. Empty for other rows."""
+    """Its main parts and list items; see `rows.withholding.sketches`. Empty for other rows."""
     if not sketch.startswith("p"):
         return []
     parts, *items = sketch[1:].split(",-")

@@ -1,7 +1,7 @@
 """Tells an import which of its entries have something that was erased. It is not an MCP tool.
 
 The node compares, so that the digests and their key stay on it, and so that an import looks up only
-its own entries. `hive.importers.rows.erasures` decides what a match means for a file.
+its own entries. `hive.importers.rows.withholding.erasures` decides what a match means for a file.
 """
 
 from __future__ import annotations

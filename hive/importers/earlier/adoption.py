@@ -19,8 +19,8 @@ from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History, Kind
 from hive.importers.rows.identities import stored_row
 from hive.importers.rows.planning import Action, Event, Row
-from hive.importers.rows.sketches import event_for
 from hive.importers.rows.text_adoption import adopted_event
+from hive.importers.rows.withholding.sketches import event_for
 from hive.importers.stored import Stored, VersionChains
 from hive.importers.target import Target
 from hive.memory.deltas.bodies import REMOVED

@@ -130,20 +130,25 @@ def _is_sparse_title(rows: Sequence[Row]) -> bool:
         return False
     first, second, *below = rows
     has_gaps = sum(map(bool, first.cells[1:])) < sum(map(bool, second.cells[1:]))
-    is_distinct = len(set(second.cells)) == len(second.cells)  # unlike a survey's second header
     has_names = name_score(second, below) > 0 and not _word_score(first, below)
-    return has_gaps and is_distinct and has_names
+    return has_gaps and has_names and not _has_repeats(second)
 
 
 def _is_like_title(row: Row, lower: Row, below: Sequence[Row]) -> bool:
     """Whether only the row below it has the signs of a header. Short words there may be units."""
-    if _word_score(row, below) or len(lower.cells) < len(row.cells):
+    if _word_score(row, below) or len(lower.cells) < len(row.cells) or _has_repeats(lower):
         return False
     has_word = any(len(cell) > _UNIT_CHARACTERS_MAX and cell[0].isalpha() for cell in lower.cells)
     is_full = not any(map(is_missing, lower.cells))
     if has_word and is_full and len(below) > 2 and name_score(lower, below) >= _NUMBERS_SCORE:
         return True
     return 2 * _common_count(lower) > len(lower.cells)
+
+
+def _has_repeats(row: Row) -> bool:
+    """Names differ, unlike the `Response` that a survey's export puts below each question."""
+    filled = list(filter(None, row.cells))
+    return len(set(filled)) < len(filled)
 
 
 def _rivals(above: Sequence[Row], row: Row, below: Sequence[Row]) -> list[Row]:
@@ -173,8 +178,7 @@ def _can_head(upper: Row, row: Row) -> bool:
 
 def _is_record_of(upper: Row, row: Row, below: Sequence[Row]) -> bool:
     if upper.width > 1:
-        filled = list(filter(None, row.cells))
-        return len(set(filled)) < len(filled) or _is_record(row, below)
+        return _has_repeats(row) or _is_record(row, below)
     is_uneven = row.is_spaced and any(lower.width > row.width for lower in below)
     return is_uneven or _value_count(row, below) == len(row.cells)  # such as 12,50
 

@@ -20,7 +20,7 @@ from hive.importers.model import Caller
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import link_row, possible_contents
 from hive.importers.rows.planning import Action, Event, Record, Row, State
-from hive.importers.rows.sketches import event_for
+from hive.importers.rows.withholding.sketches import event_for
 from hive.importers.stored import StoredVersions
 from hive.importers.target import Target
 from hive.memory.deltas.bodies import REMOVED

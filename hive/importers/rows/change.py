@@ -12,8 +12,8 @@ from hive.importers.model import Document, Edits, Item
 from hive.importers.rows.conflicts import Conflict
 from hive.importers.rows.history import Kind, Source
 from hive.importers.rows.identities import column_digests, counter_column
+from hive.importers.rows.locating.sources import names_of
 from hive.importers.rows.planning import Action, Event, Reason, Record, Row, RowPlan
-from hive.importers.rows.sources import names_of
 from hive.store.import_history import hash_name
 
 

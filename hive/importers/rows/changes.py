@@ -28,7 +28,6 @@ from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.change import Change
 from hive.importers.rows.conflicts import reconcile
 from hive.importers.rows.edits import find_edits, find_leftovers, replaces_name
-from hive.importers.rows.erasures import Erasures
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
     has_key_id,
@@ -39,8 +38,9 @@ from hive.importers.rows.identities import (
     stored_row,
     text_rows,
 )
-from hive.importers.rows.lookups import ErasedLookups
-from hive.importers.rows.missing import MissingSources
+from hive.importers.rows.locating.missing import MissingSources
+from hive.importers.rows.locating.renames import file_id, keeps_words
+from hive.importers.rows.locating.sources import Sources
 from hive.importers.rows.notes import choose_pieces, likely_rows, possible_rows, unrecorded_pieces
 from hive.importers.rows.planning import (
     NO_MARK,
@@ -54,12 +54,12 @@ from hive.importers.rows.planning import (
     key_part,
     plan_rows,
 )
-from hive.importers.rows.renames import file_id, keeps_words
 from hive.importers.rows.rereading import follow_rows
 from hive.importers.rows.sharing import SharedRecords
-from hive.importers.rows.sketches import event_for, lacks_cells, later_rows, sketch_of
-from hive.importers.rows.sources import Sources
 from hive.importers.rows.text_adoption import TextAdoption, has_unlisted_texts
+from hive.importers.rows.withholding.erasures import Erasures
+from hive.importers.rows.withholding.lookups import ErasedLookups
+from hive.importers.rows.withholding.sketches import event_for, lacks_cells, later_rows, sketch_of
 from hive.importers.scope import Scope
 from hive.importers.stored import StoredVersions, current_item, recent_versions
 from hive.importers.target import Target

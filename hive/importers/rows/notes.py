@@ -7,14 +7,14 @@ from dataclasses import replace
 
 from hive.importers.model import Document, Edits
 from hive.importers.rows.change import Change
-from hive.importers.rows.erasures import Erasures
 from hive.importers.rows.history import History
 from hive.importers.rows.identities import text_rows
+from hive.importers.rows.locating.sources import Sources
 from hive.importers.rows.pieces import Pieces, Test
 from hive.importers.rows.planning import Action, Reason, Record, Row, State
 from hive.importers.rows.rereading import same_rows
-from hive.importers.rows.sketches import passage_of, row_passage
-from hive.importers.rows.sources import Sources
+from hive.importers.rows.withholding.erasures import Erasures
+from hive.importers.rows.withholding.sketches import passage_of, row_passage
 
 
 def _never(row: Row) -> bool:

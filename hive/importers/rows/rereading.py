@@ -19,7 +19,7 @@ from hive.importers.rows.change import Change
 from hive.importers.rows.history import History
 from hive.importers.rows.identities import text_rows
 from hive.importers.rows.planning import NO_MARK, Action, Event, Record, Row, State
-from hive.importers.rows.sketches import sketch_of
+from hive.importers.rows.withholding.sketches import sketch_of
 
 _ONLY_DATA: Final = re.compile(r"\S{1000,}")
 """A piece from the middle of an embedded file."""

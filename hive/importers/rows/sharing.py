@@ -14,8 +14,8 @@ from hive.importers.model import Item
 from hive.importers.rows.change import Change
 from hive.importers.rows.history import History, Kind
 from hive.importers.rows.identities import id_kind
+from hive.importers.rows.locating.sources import Sources
 from hive.importers.rows.planning import Action, Event, Record, Row, State, key_part
-from hive.importers.rows.sources import Sources
 
 
 class SharedRecords:

@@ -12,7 +12,7 @@ from hive.importers.rows.change import Change
 from hive.importers.rows.history import History
 from hive.importers.rows.identities import possible_contents, stored_row
 from hive.importers.rows.planning import Action, Event, Record, Row
-from hive.importers.rows.sketches import event_for
+from hive.importers.rows.withholding.sketches import event_for
 from hive.importers.stored import Stored, StoredVersions, VersionChains
 from hive.memory.deltas.bodies import REMOVED
 from hive.store.import_history import hash_name

@@ -15,8 +15,9 @@ from pathlib import Path
 import pytest
 
 from hive.errors import NotFound
-from hive.importers.rows import changes, erasures
-from hive.importers.rows.sources import Sources
+from hive.importers.rows import changes
+from hive.importers.rows.locating.sources import Sources
+from hive.importers.rows.withholding import erasures
 from hive.wire.randomness import Stream
 from tests.support.importers.spaces import run, write
 

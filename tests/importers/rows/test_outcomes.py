@@ -9,7 +9,7 @@ from hive.errors import StateError
 from hive.importers.earlier import Marks
 from hive.importers.files import read
 from hive.importers.rows.planning import Reason
-from hive.importers.rows.writing import RowWriter
+from hive.importers.rows.storing.writing import RowWriter
 from hive.importers.writing import Importer
 from tests.support.importers.spaces import write
 

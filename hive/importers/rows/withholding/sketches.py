@@ -25,7 +25,7 @@ from hive.importers.formats.records import field_of
 from hive.importers.passages import canonical, nearest_heading
 from hive.importers.rows.identities import DEFAULT_KEYS, column_name, digest_of, id_digests
 from hive.importers.rows.planning import NO_MARK, Action, Event, Record, Row, State, key_part
-from hive.importers.rows.spellings import later_forms
+from hive.importers.rows.withholding.spellings import later_forms
 
 T = TypeVar("T")
 

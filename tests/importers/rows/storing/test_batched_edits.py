@@ -11,8 +11,8 @@ from hive import connect
 from hive.client.client import Client
 from hive.errors import ConfigError, NotFound, Refused, StoreError
 from hive.importers import patience
-from hive.importers.rows import batched_edits
-from hive.importers.rows.batched_edits import Edit, send_edits
+from hive.importers.rows.storing import batched_edits
+from hive.importers.rows.storing.batched_edits import Edit, send_edits
 from tests.support.importers.spaces import run, write
 
 pytestmark = pytest.mark.integration

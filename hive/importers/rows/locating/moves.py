@@ -23,10 +23,10 @@ from hive.errors import NotFound, NotPermitted
 from hive.importers.model import Caller, Edits
 from hive.importers.rows.edits import fills_template, find_edits
 from hive.importers.rows.history import History, Source
-from hive.importers.rows.missing import machine_of
+from hive.importers.rows.locating.missing import machine_of
+from hive.importers.rows.locating.renames import file_id
+from hive.importers.rows.locating.sources import Sources
 from hive.importers.rows.planning import Row, State
-from hive.importers.rows.renames import file_id
-from hive.importers.rows.sources import Sources
 from hive.importers.scope import Scope
 from hive.importers.stored import current_item
 

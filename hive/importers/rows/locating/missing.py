@@ -16,8 +16,8 @@ from typing import Final, NamedTuple
 
 from hive.importers.rows.history import History, Source
 from hive.importers.rows.identities import digest_of
+from hive.importers.rows.locating.sources import Sources
 from hive.importers.rows.planning import Action, Record, State
-from hive.importers.rows.sources import Sources
 from hive.importers.scope import Scope
 from hive.store.import_history import hash_path
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from hive.importers.rows.renames import keeps_words
+from hive.importers.rows.locating.renames import keeps_words
 from tests.support.importers.spaces import write
 
 pytestmark = pytest.mark.integration

@@ -31,7 +31,7 @@ from hive.importers.rows.change import Change
 from hive.importers.rows.edits import find_edits
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import id_digests, id_kind, stored_row, with_erased_ids
-from hive.importers.rows.lookups import Entry, ErasedLookups, Match, entry_of
+from hive.importers.rows.locating.sources import Sources
 from hive.importers.rows.planning import (
     NO_MARK,
     Action,
@@ -43,7 +43,8 @@ from hive.importers.rows.planning import (
     erased_keys,
     key_part,
 )
-from hive.importers.rows.sketches import (
+from hive.importers.rows.withholding.lookups import Entry, ErasedLookups, Match, entry_of
+from hive.importers.rows.withholding.sketches import (
     CELLS,
     PARAGRAPH,
     ErasedSketches,
@@ -55,8 +56,7 @@ from hive.importers.rows.sketches import (
     row_passage,
     sketch_of,
 )
-from hive.importers.rows.sources import Sources
-from hive.importers.rows.spellings import earlier_forms
+from hive.importers.rows.withholding.spellings import earlier_forms
 from hive.importers.scope import Scope
 from hive.store.erased_passages import ID_PREFIX_BYTES
 from hive.store.import_index import paragraph_digests

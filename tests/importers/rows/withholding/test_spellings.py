@@ -1,6 +1,6 @@
 import pytest
 
-from hive.importers.rows.spellings import earlier_forms, later_forms
+from hive.importers.rows.withholding.spellings import earlier_forms, later_forms
 
 
 @pytest.mark.parametrize(

@@ -20,14 +20,14 @@ from hive.importers import links
 from hive.importers.model import Caller, Item, Report, batches
 from hive.importers.patience import OUTAGE_REASONS
 from hive.importers.rows.adoption import StoredLink
-from hive.importers.rows.batched_edits import EDIT_BATCH_COUNT, Edit, send_edits
 from hive.importers.rows.change import Change
 from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History
+from hive.importers.rows.locating.renames import file_id
 from hive.importers.rows.planning import Action, Event, Record, Row, State
-from hive.importers.rows.proposals import require_no_proposal
-from hive.importers.rows.renames import file_id
-from hive.importers.rows.sketches import event_for
+from hive.importers.rows.storing.batched_edits import EDIT_BATCH_COUNT, Edit, send_edits
+from hive.importers.rows.storing.proposals import require_no_proposal
+from hive.importers.rows.withholding.sketches import event_for
 from hive.memory.deltas.bodies import REMOVED
 from hive.memory.deltas.metadata import parse_metadata
 

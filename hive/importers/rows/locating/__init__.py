@@ -1,0 +1,1 @@
+"""Finds the source that each file continues, also after a rename or a move."""

@@ -1,0 +1,1 @@
+"""Decides which rows stay out because of an erasure."""
