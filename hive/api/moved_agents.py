@@ -1,18 +1,15 @@
 """Ends the agents that a move issued again, although they had been revoked.
 
 The node that moves first may have missed a revocation. It then issues that agent again under a new
-identity, and the agent's tokens still work. A following node that has the revocation signs it
-again in the new federation (`hive.moving.revocations`), where it names only the old identity. So
-the first node keeps a table of both identities, and revokes the new one.
+identity, and the agent's tokens still work. A following node brings the signed revocation
+(`hive.node.standbys.kinds.moved_agents`), and the first node revokes the new identity.
 
 The default agent signs for the whole home, so it loses only its tokens.
 """
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import Final
 
 import trio
 
@@ -21,35 +18,17 @@ from hive.errors import HiveError
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.node import Node
 from hive.node.postponed import Feature
-from hive.protocol.ports import PutMeta, noted
-from hive.trust.records import IssuerRecord, NodeRecord, RevocationRecord
-from hive.trust.revocation import COMPROMISED, RETIRED, ROTATED
-from hive.wire.ids import RecordId
+from hive.trust.revocation import COMPROMISED
 
-MOVED_AGENTS_META: Final = "moved-agents"
 RETRIES: Final = delays_s(2, 600)
 
 
-class MovedAgent(NamedTuple):
-    old_generation: int
-    inception: str
-    """Its identity in the new federation, in hex."""
-
-
-def save_moved_agents(agents: Mapping[str, MovedAgent]) -> PutMeta:
-    """The keys are the old inceptions in hex."""
-    return PutMeta(MOVED_AGENTS_META, json.dumps(agents).encode())
-
-
-def _parsed(encoded: bytes) -> dict[str, MovedAgent]:
-    return {old: MovedAgent(*fields) for old, fields in json.loads(encoded).items()}
-
-
 async def apply_missed_revocations(node: Node, call: CallOperation) -> None:
-    """Runs until it is cancelled. On a node that no move has made, it returns at once."""
+    """Runs until it is cancelled."""
+    missed = node.kinds.missed_revocations
     failures = Failures()
-    while node.store.meta(MOVED_AGENTS_META):
-        root = node.trust.revocation_root()
+    while True:
+        arrival_count = missed.arrived.count
         try:
             await _end_revoked_agents(node, call)
         except HiveError as error:
@@ -57,31 +36,18 @@ async def apply_missed_revocations(node: Node, call: CallOperation) -> None:
             await failures.pause(RETRIES)
             continue
         failures.reset()
-        while node.trust.revocation_root() == root:
-            await node.driver.followers.committed.wait()
+        if missed.arrived.count == arrival_count:
+            await missed.arrived.wait()
 
 
 async def _end_revoked_agents(node: Node, call: CallOperation) -> None:
-    agents = noted(node.store, MOVED_AGENTS_META, _parsed) or {}
-    for signed in filter(None, map(node.trust.signed, node.trust.revocation_ids())):
-        revocation = signed.record
-        if not isinstance(revocation, RevocationRecord):
-            continue
-        agent = agents.get(revocation.subject.hex())
-        if agent and _applies(node, revocation, agent):
+    missed = node.kinds.missed_revocations
+    moved = missed.moved()
+    for old, agent in list(moved.agents.items()):
+        if missed.has_revocation_of(old):
             await _end(node, call, agent.inception)
-            del agents[revocation.subject.hex()]
-            await trio.to_thread.run_sync(node.store.apply, [save_moved_agents(agents)])
-
-
-def _applies(node: Node, revocation: RevocationRecord, agent: MovedAgent) -> bool:
-    """Whether a valid node of this organisation signed it, and it covers the key that moved."""
-    signer = node.trust.chain_of(RecordId(revocation.signer_record))
-    if signer is None or signer.org != node.own.org or node.trust.is_locally_revoked(signer):
-        return False
-    if signer.kind not in (NodeRecord.LABEL, IssuerRecord.LABEL) or revocation.reason == ROTATED:
-        return False
-    return revocation.reason == RETIRED or revocation.generation >= agent.old_generation
+            del moved.agents[old]
+            await trio.to_thread.run_sync(node.store.apply, [moved.to_write()])
 
 
 async def _end(node: Node, call: CallOperation, inception: str) -> None:

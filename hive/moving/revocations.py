@@ -23,6 +23,8 @@ from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.moving.plan import Plan
 from hive.node.node import Node
+from hive.node.standbys.kind import VALUE_BYTES_MAX
+from hive.node.standbys.kinds.moved_agents import MissedRevocations, offer_revocation
 from hive.node.trust import signing
 from hive.node.workloads.enrolment import moved_workload
 from hive.trust.envelope import Signed, page_envelopes, sign_record
@@ -87,6 +89,25 @@ def has_colleague_moved(old: Node, new: Node) -> bool:
         getattr(signer.record, "inception", b"") != new.own.inception
         for signer in filter(None, signers)
     )
+
+
+async def offer_missed_revocations(old: Node, new: Node) -> None:
+    """Lets the node that moved first verify the revocations that it lacks. Precedes their carrying.
+
+    Of several for one subject, the one that covers the most keys is offered.
+    """
+    present = {_terms(each.record) for each in _revocations(new)}
+    missed = [
+        each
+        for each in _revocations(old)
+        if _terms(each.record) not in present and _had_effect(old.trust, each)
+    ]
+    missed.sort(key=lambda each: (each.record.reason == RETIRED, each.record.generation))
+    writes = list(map(offer_revocation, missed[-CARRIED_COUNT_MAX:]))
+    if writes := [write for write in writes if len(write.value) <= VALUE_BYTES_MAX]:
+        await trio.to_thread.run_sync(new.store.apply, writes)
+        keys = [write.name.encode() for write in writes]
+        new.standbys.digests.changed(MissedRevocations.name, keys)
 
 
 async def carry_revocations(old: Node, new: Node, plan: Plan) -> list[str]:

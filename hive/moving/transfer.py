@@ -17,11 +17,10 @@ from hive.api.admin.moving import require_movable, survey_of
 from hive.api.admin.own_entries import OwnEntries, read_own_entries
 from hive.api.admin.revocations import revoke
 from hive.api.calls.call import OPERATOR, Call, SharedState, find_agent
-from hive.api.moved_agents import MovedAgent, save_moved_agents
 from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError
-from hive.federation.file import orgs_of
+from hive.federation.file import current_issuers, current_orgs, orgs_of
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.proofs.bundle import PART_BYTES_MAX, cited_records, needed_records, write_bundle
@@ -34,6 +33,7 @@ from hive.moving.revocations import (
     CarriedRevocations,
     carry_revocations,
     has_colleague_moved,
+    offer_missed_revocations,
     wait_for_revocations,
 )
 from hive.moving.settings import moved_settings
@@ -51,6 +51,7 @@ from hive.node.postponed import Feature
 from hive.node.presentation import views
 from hive.node.projects.former_trees import add_former_trees, former_trees
 from hive.node.reporting.logs import Log
+from hive.node.standbys.kinds.moved_agents import MovedAgent, MovedAgents
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace
 from hive.trust.revocation import COMPROMISED, RETIRED
@@ -110,6 +111,8 @@ async def transfer(
             copier.require_retained()
             await policies.restrict_reads()
             switch.fix_destination(plan.into)
+            if plan.is_following:
+                await offer_missed_revocations(old, new)
             unknown = await carry_revocations(old, new, plan)
             plan.unknown_revocations = unknown if plan.is_following else []
             if plan.unknown_revocations:  # the issuer's statements do not cover them yet
@@ -309,7 +312,12 @@ def _moved_agents(old: Node, plan: Plan, agents: Mapping[str, str]) -> list[PutM
         if each["inception"] in agents
         if (chain := old.trust.chain_of(RecordId(bytes.fromhex(each["record"]))))
     }
-    return [save_moved_agents(moved)]
+    signers = [
+        signed.to_bytes().hex()
+        for signed in (*current_orgs(old.trust), *current_issuers(old.trust))
+        if (chain := old.trust.chain_of(signed.id)) and chain.org == old.own.org
+    ]
+    return [MovedAgents(moved, signers).to_write()]
 
 
 async def _copy_tokens(old: Path, new: Path, agents: Mapping[str, str], plan: Plan) -> None:

@@ -5,7 +5,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from jwt.algorithms import ECAlgorithm
 
 from hive.errors import HiveError, NotPermitted, StateError
-from hive.moving import transfer
+from hive.moving import revocations, transfer
+from hive.node.standbys.kinds.moved_agents import MissedRevocations, offer_revocation
 from tests.moving.helpers import BELL, follow, move_first_node
 from tests.support.node.shared_agents_world import token_of
 
@@ -117,3 +118,23 @@ def test_a_follower_ends_an_agent_whose_revocation_the_first_node_missed(run, is
         for token in tokens.values():
             assert (await world.call("bell-1", "list", bearer=token))["memories"]
         await world.call("bell-1", "remember", text="the default agent still writes")
+
+
+def test_a_writer_of_the_new_federation_cannot_make_up_a_missed_revocation(run):
+    @run
+    async def scenario(world):
+        await world.call("bell-1", "agent_issue", name="clerk")
+        token = await token_of(world, "bell-1", "clerk")
+        old = world.node("bell-1").agents.find("clerk")
+        await move_first_node(world)
+        await follow(world)
+        writer = world.node("bell-2")
+        forged = writer.trust.signed(
+            await revocations._sign(writer, old, 0, "retired", world.now_ms)
+        )
+        write = offer_revocation(forged)
+        writer.store.apply([write])
+        writer.standbys.digests.changed(MissedRevocations.name, [write.name.encode()])
+        await world.advance(15)
+        assert world.node("bell-1").trust.signed(forged.id)
+        await world.call("bell-1", "list", bearer=token)

@@ -305,6 +305,15 @@ INVENTORY: Final = (
         ),
     ),
     Item(
+        "The organisation's votes for retirements, in case a governance reset drops them",
+        Scope.DERIVED,
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.REBUILT,
+        Erasure.NO_TEXT,
+        meta=("retirement-vote/*",),
+    ),
+    Item(
         "The ids of the copies that were erased after an exit",
         Scope.DERIVED,
         Backup.COPIED,
@@ -358,7 +367,7 @@ INVENTORY: Final = (
         Restore.KEPT,
         Move.REBUILT,
         Erasure.NO_TEXT,
-        meta=("moved-agents",),
+        meta=("moved-agents", "missed-revocation/*"),
     ),
     # Files.
     Item(

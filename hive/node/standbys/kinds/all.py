@@ -10,9 +10,11 @@ from hive.node.standbys.kinds.cases import SubjectCases
 from hive.node.standbys.kinds.erasures import ErasedPassages
 from hive.node.standbys.kinds.imports import ImportHistory
 from hive.node.standbys.kinds.invites import Invites
+from hive.node.standbys.kinds.moved_agents import MissedRevocations
 from hive.node.standbys.kinds.org_requests import OrgRequests
 from hive.node.standbys.kinds.projects import FormerTrees, ProjectChoices
 from hive.node.standbys.kinds.receipts import ErasureReceipts, FormerHolders, FormerNodes
+from hive.node.standbys.kinds.retirements import RetirementVotes
 from hive.node.standbys.kinds.schedule import IssuerSchedule
 from hive.node.standbys.kinds.storage_rules import NodeRules
 from hive.node.standbys.kinds.workloads import WorkloadRules
@@ -55,3 +57,7 @@ class SharedKinds:
         node.standbys.digests.add(self.abandoned)
         self.node_rules = NodeRules(node)
         node.standbys.digests.add(self.node_rules)
+        self.missed_revocations = MissedRevocations(node)
+        node.standbys.digests.add(self.missed_revocations)
+        self.retirement_votes = RetirementVotes(node)
+        node.standbys.digests.add(self.retirement_votes)
