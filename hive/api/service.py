@@ -105,10 +105,12 @@ class Api:
                 from hive.api.erasure.late_edits import LateEdits
                 from hive.api.late_writes import LateWrites
                 from hive.api.moved_agents import apply_missed_revocations
+                from hive.api.policy.dropped_retirements import repeat_dropped_retirements
 
                 node.nursery.start_soon(LateWrites(node, self.call).run)
                 node.nursery.start_soon(LateEdits(node, node.api_state, self.call).run)
                 node.nursery.start_soon(apply_missed_revocations, node, self.call)
+                node.nursery.start_soon(repeat_dropped_retirements, node, self.call)
         self._shared: SharedState = node.api_state
         self.router: Router | None = None
         if node.pool:

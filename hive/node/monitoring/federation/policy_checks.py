@@ -33,8 +33,7 @@ def held_findings(node: Node) -> list[Finding]:
 def retirement_findings(node: Node) -> list[Finding]:
     """A warning while this node has a tombstone for a retirement that the log no longer has.
 
-    The node does not repeat the retirement itself. That would destroy what the other nodes have
-    acknowledged there since the reset, which this node cannot see.
+    An owner's node has the retirement repeated. A partner's node has no way to ask for that.
     """
     policies = node.access.policies
     if policies.last_reset() is None:

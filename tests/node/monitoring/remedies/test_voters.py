@@ -2,7 +2,7 @@
 
 from hive.node.reporting.findings import Code
 from simulations.nodes import homes
-from tests.api.cut_off.helpers import TRADES, reset_alone
+from tests.api.cut_off.helpers import TRADES, reset
 from tests.support.node.remedies import Remedy, remedy_of, type_command
 
 ACME = "acme-1"
@@ -54,15 +54,20 @@ async def test_the_restored_only_voter_resets_the_log(world):
     await remedy.clears()
 
 
-@remedy_of(Code.RETIREMENT_DROPPED, names=(ACME, "acme-2"))
-async def test_a_retirement_that_a_reset_dropped_is_repeated(world):
-    await world.call("acme-2", "remember", text="Sold 40 lots", durability="quorum:2", **TRADES)
+@remedy_of(Code.RETIREMENT_DROPPED, names=(ACME, "bell-1"))
+async def test_the_owner_repeats_a_retirement_that_only_a_partner_remembers(world):
+    await world.call(ACME, "remember", text="Sold 40 lots", **TRADES)
     await homes.back_up(world.machines[ACME])
     await world.call(ACME, "policy_retire", dry_run=False, **TRADES)
     await world.advance(15)
-    await reset_alone(world)
-    await world.restart("acme-2")
-    remedy = await Remedy.of(world, "acme-2", Code.RETIREMENT_DROPPED)
+    await world.stop("bell-1")
+    former = world.node(ACME).own.inception.hex()
+    await homes.lose_disk(world.machines[ACME])
+    await world.restart(ACME)
+    await reset(world)
+    await world.call(ACME, "revoke", name=former, reason="retired", wait_s=1)
+    await world.restart("bell-1")
+    remedy = await Remedy.of(world, "bell-1", Code.RETIREMENT_DROPPED)
     await remedy.run("hive policy retire", "--yes", on=ACME)
     await remedy.clears()
     await world.advance(15)
