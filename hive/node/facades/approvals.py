@@ -68,4 +68,6 @@ class Approvals:
         if action.state != "prepared":
             return []
         activation = self._peer.policy.activation
-        return activation.awaited(action, activation.local_check(clocks.read()))
+        now = clocks.read()
+        listed = activation.awaited(action, activation.local_check(now))
+        return [*listed, *activation.unlisted_standbys(action, now)]

@@ -21,9 +21,9 @@ P6 has three exceptions, for a namespace's first policy and for the successor of
 `keep_without_voters`:
 
 - An issuer node that the log has never listed, and the nodes that it enrols. It was created offline
-  with `hive init --founder`, or has been partitioned since before the log was enabled and no other
-  node knew a valid record of it. It stops when a peer or enough freshness statements tell it of the
-  policy. Add issuer nodes by invite and `hive org standby` instead.
+  with `hive init --founder`, or got the issuer key without becoming a full standby and has been
+  partitioned since before the log was enabled. It stops when a peer or enough freshness statements
+  tell it of the policy. Add issuer nodes with `hive invite NAME --standby` instead.
 - An issuer node that is partitioned for over 90 days while its standby confirms the policy. It goes
   on writing to private namespaces under the earlier epoch, and replicas void those writes.
 - A revoked node that has not heard of its revocation writes for as long as P4 allows: 40 s, or
@@ -46,6 +46,7 @@ from hive.protocol.roster.members import Member
 from hive.protocol.roster.nodes import RosterEntry
 from hive.protocol.state.write_gate import Ticket
 from hive.trust.identity.departures import departures
+from hive.trust.identity.standbys import marked_nodes
 from hive.trust.links import org_of
 from hive.trust.records import OrgRecord
 from hive.trust.verification.chain import Chain
@@ -91,7 +92,25 @@ class Activation:
         is_drained = all(
             self._core.access.gate.is_current(each.header) for each in self._in_flight()
         )
-        return is_drained and self._log.members.is_complete(now)
+        lacks_standby = bool(action and self.unlisted_standbys(action, now))
+        return is_drained and not lacks_standby and self._log.members.is_complete(now)
+
+    def unlisted_standbys(self, action: Action, now: Now) -> list[Member]:
+        """The standbys of this node's organisation that may write there, but that the log lacks.
+
+        Such a standby has been away since before the log began. It renews itself, and the log does
+        not take the expired record that this node has. So this node waits for it instead.
+        """
+        own = self._core.own
+        if not any(each.is_owner and each.party.org == own.org for each in action.proposal.orgs):
+            return []
+        standbys = map(Member.of, marked_nodes(self._core.trust, own.org))
+        return [
+            member
+            for member in standbys
+            if member.node != own.inception and member.node not in self._log.members.nodes
+            if member.fenced_after_ms >= now.wall_us // MILLISECOND_US
+        ]
 
     def wait_start(self, action: Action, now: Now) -> int:
         """When the wait for old leases begins. Each policy change starts its own wait."""
