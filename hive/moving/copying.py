@@ -163,6 +163,7 @@ class Copier:
         if self.erasures.tombstones():
             writes[self.erasures.namespace, Kind.FORGET, False] = None
         for name, kind, expires in writes:
+            self._require_region(name)
             for decision in (
                 decide(call, kind, name),
                 access.decide_recall(call.chain, name, call.now_ms),
@@ -181,6 +182,20 @@ class Copier:
                 )
         for name, ids in due.items():
             await self._require_admissible(call, name, ids)
+
+    def _require_region(self, name: str) -> None:
+        """An invite without `--region` gives the node the inviter's region."""
+        new = self._new
+        if new.access.may_be_in((new.own.region,), name):
+            return
+        regions = new.access.rules.regions(name)
+        region = self._old.own.region if self._old.own.region in regions else regions[0]
+        raise NotPermitted(
+            f"{name} may be stored only in {', '.join(regions)}, but the invite was for a node in "
+            f"{new.own.region}",
+            hint=f"remove {new.home.path.parent}, and have the inviter run `hive retire "
+            f"{new.own.name}`. Then use a new invite that was made with `--region {region}`",
+        )
 
     async def _require_admissible(self, call: Call, name: str, ids: Sequence[DeltaId]) -> None:
         deltas = map(self._reissues.original, ids)

@@ -1,10 +1,14 @@
 """A move keeps the restrictions of the organisation's policies."""
 
+import re
+import shutil
+from functools import partial
+
 import pytest
 
-from hive.errors import StateError
+from hive.errors import HiveError, StateError, innermost
 from hive.policy.cedar import with_new_names
-from simulations.nodes import homes
+from simulations.nodes import homes, operators
 
 pytestmark = pytest.mark.integration
 
@@ -97,3 +101,33 @@ def test_a_rule_gets_the_new_names(old, new):
         return f"ann/{text}" if text.startswith("home") else text
 
     assert with_new_names(rule(old), namespace, ("home", "acme")) == rule(new)
+
+
+def test_a_follower_in_the_wrong_region_is_told_which_invite_to_get(in_world):
+    @partial(in_world, names=("acme-1",))
+    async def _(world):
+        first, second = world.machines["acme-1"], world.add("acme-2")
+        await operators.enrol_node(first, second, region="eu")
+        source = 'namespace = "acme/eu"\nregions = ["eu"]'
+        await world.call("acme-1", "policy_propose", source=source, approve=True)
+        await world.advance(20)
+        await world.call("acme-2", "remember", text="Ada is ill", namespace="acme/eu")
+        await world.stop("acme-2")
+        await homes.found_and_move(first)
+        invite = first.call
+
+        async def without_region(operation, agent, arguments, *rest):
+            return await invite(operation, agent, {**arguments, "region": ""}, *rest)
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(first, "call", without_region)
+            with pytest.raises((HiveError, ExceptionGroup)) as raised:
+                await homes.follow(first, second)
+        hint = innermost(raised.value).hint
+        assert "`hive retire acme-2`" in hint
+        assert "`--region eu`" in hint
+        shutil.rmtree(re.match(r"remove (\S+),", hint)[1])
+        await world.advance(20)
+        await world.call("acme-1", "retire", name="acme-2", accept_losses=True)
+        await homes.follow(first, second)
+        assert await texts(world, "acme-2") == ["Ada is ill"]
