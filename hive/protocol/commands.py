@@ -12,7 +12,7 @@ from hive.memory.deltas.run import Run
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.protocol.machine import Token
 from hive.protocol.refusals import Refusal
-from hive.wire.ids import DeltaId, Inception
+from hive.wire.ids import DeltaId, Inception, PeerId
 
 Stage: TypeAlias = Callable[[Token, Sequence[Run]], None]
 """Takes a log's batch with its receipt. Ingress holds the batch until `ReleaseBatch`."""
@@ -135,6 +135,13 @@ class KeepSealed(Command):
 @dataclass(frozen=True, slots=True)
 class Refetch(Command):
     """Compares replicas now, also the logs whose fetch has failed; answered by `Done` at once."""
+
+
+@dataclass(frozen=True, slots=True)
+class Greet(BackgroundCommand):
+    """Repeats the handshake with contacts, to see which still run; answered at once by `Done`."""
+
+    peers: tuple[PeerId, ...]
 
 
 @dataclass(frozen=True, slots=True)

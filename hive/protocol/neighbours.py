@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from hive.protocol import events as ev
 from hive.protocol.attestation.record_sync import RecordSync
-from hive.protocol.commands import Announce, Command, Done, Join
+from hive.protocol.commands import Announce, Command, Done, Greet, Join
 from hive.protocol.component import REQUEST_DATAGRAM, Component, Cost
 from hive.protocol.connections.bootstrap import Bootstrap
 from hive.protocol.connections.handshake import Handshakes, KnownPeer
@@ -33,7 +33,7 @@ class Neighbours(Component):
     connects_before_greeting = True
     has_upkeep = True
     datagrams = (ev.INTRODUCTION, ev.INTRODUCTION_WANTED, ev.STREAM_WANTED)
-    commands = (Join, Announce)
+    commands = (Join, Greet, Announce)
     events = (ev.Greeted, ev.Reached, ev.Unreachable, ev.StreamMissed)
 
     def __init__(
@@ -54,6 +54,9 @@ class Neighbours(Component):
     def asked(self, request: ev.RequestId, command: Command, now: Now) -> Effects:
         if isinstance(command, Join):
             effects = self.bootstrap.begin((ev.Endpoint(*each) for each in command.addresses), now)
+        elif isinstance(command, Greet):
+            contacts = filter(None, map(self.handshakes.known.get, command.peers))
+            effects = [ev.Dial(contact.endpoint) for contact in contacts]
         else:
             assert isinstance(command, Announce)
             effects = self.handshakes.announce(SignedRecord(command.body, command.signature))

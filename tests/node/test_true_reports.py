@@ -4,6 +4,7 @@ from functools import partial
 
 import pytest
 
+from hive.protocol.replication import Replication
 from simulations.nodes import operators
 
 pytestmark = pytest.mark.integration
@@ -55,6 +56,33 @@ def test_a_node_that_stops_before_it_is_monitored_is_not_reachable(in_world):
         (contact,) = node.network.contacts()
         contact.is_dead = False
         assert (await row_of(world, "acme-1"))["reachable"] == 1
+
+
+def test_a_stopped_node_in_another_cell_is_not_reachable(in_world, monkeypatch):
+    monkeypatch.setattr(Replication, "wants_stream", lambda self, known: False)  # as in a large one
+
+    @partial(in_world, names=("acme-1",), is_governed=False)
+    async def _(world):
+        await world.call("acme-1", "remember", text="Sold", namespace="acme")
+        await operators.enrol_node(world.machines["acme-1"], world.add("acme-2"), region="eu")
+        await world.advance(20)
+        network, peer = world.node("acme-1").network, world.node("acme-2").own.peer
+        monkeypatch.setattr(type(network.topology), "standing", lambda self, peer: None)
+        assert not network.is_connected(peer)
+        assert (await row_of(world, "acme-1"))["reachable"] == 2
+        await world.crash("acme-2")
+        assert not network.contact(peer).is_dead
+        assert (await row_of(world, "acme-1"))["reachable"] == 1
+
+
+def test_a_partner_that_was_stopped_is_no_reachable_holder(in_world):
+    @partial(in_world, names=("acme-1", "bell-1"))
+    async def _(world):
+        await world.call("acme-1", "remember", text="Sold", namespace="commons")
+        await world.stop("bell-1")
+        await world.advance(1)
+        row = await row_of(world, "acme-1", "commons")
+        assert (row["reachable"], row["holders"]) == (1, 2)
 
 
 async def add_standby(world):

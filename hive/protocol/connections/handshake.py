@@ -62,6 +62,8 @@ class KnownPeer:
     endpoint: Endpoint
     datagram_key: bytes
     is_reached: bool = False
+    reached_at: int = 0
+    """The monotonic time of the latest handshake."""
     version: int = 0
     """The protocol version agreed when it was first reached, or 0 before that."""
     record: PeerRecord | None = None
@@ -295,6 +297,7 @@ class Handshakes:
         known.is_reached, known.is_dead, known.endpoint = True, False, interned(endpoint)
         known.dialled_at, known.redial_wait_us = None, 0
         known.redial_count, known.astray_at = 0, None
+        known.reached_at = now.monotonic_us
         self.searches.end(peer)
         self.mentioned.pop(peer)
         self.change_count += 1

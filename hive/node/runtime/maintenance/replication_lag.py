@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any, Final
 
 import trio
 
+from hive.batches import batched
 from hive.memory.durability import LOCAL
-from hive.node.facades.writes import Holder
+from hive.node import clocks
 from hive.node.runtime.driver import Driver
+from hive.protocol.commands import Greet
 from hive.protocol.durability.commands import MeasureLag
 from hive.protocol.membership.messages import Standing
+from hive.wire.ids import PeerId
 
 SAMPLE_INTERVAL_S: Final = 5
 ROWS_PER_TURN: Final = 32
+GREETED_COUNT_MAX: Final = 64
+GREETING_WAIT_S: Final = 2
 
 
 async def sample_lag(driver: Driver) -> None:
@@ -29,6 +35,7 @@ async def replication_status(driver: Driver, *, with_erased: bool = False) -> li
     await driver.ask(MeasureLag(may_connect=True))
     stored = driver.store.namespaces()
     names = stored if with_erased else await driver.erased_scopes.visible(stored)
+    reachable_peers = await _reachable_peers(driver, names)
     writes = driver.facades.writes
     heads, rows = writes.own_heads(), []
     members = driver.facades.roster.local_members()
@@ -36,7 +43,7 @@ async def replication_status(driver: Driver, *, with_erased: bool = False) -> li
     has_unknown_nodes = bool(orgs_without(members))
     for name in names:
         holders = writes.holders(name)
-        reachable = [each for each in holders if _is_reachable(driver, each)]
+        reachable = [each for each in holders if each.peer in reachable_peers]
         at_risk, lag_ms = writes.backlog(heads.get(name, []))
         rows.append(
             {
@@ -58,14 +65,33 @@ async def replication_status(driver: Driver, *, with_erased: bool = False) -> li
     return rows
 
 
-def _is_reachable(driver: Driver, holder: Holder) -> bool:
-    """A contact that stops before it has joined this node's cell is never declared dead."""
-    network = driver.facades.network
-    is_stopped = driver.datagrams is None  # a command has opened the home
-    if is_stopped or not holder.is_reachable:
-        return False
-    if holder.peer == driver.facades.own.peer or network.is_connected(holder.peer):
-        return True
-    topology = network.topology
-    is_in_cell = topology.place_of(holder.peer) == topology.place
-    return not is_in_cell or topology.standing(holder.peer) == Standing.ALIVE
+async def _reachable_peers(driver: Driver, names: Sequence[str]) -> set[PeerId]:
+    """The holders that have a link, are monitored and alive, or answer a greeting now.
+
+    Nothing monitors a contact in another cell, so it is never declared dead.
+    """
+    if driver.datagrams is None:  # a command has opened the home
+        return set()
+    network, writes = driver.facades.network, driver.facades.writes
+    live: set[PeerId] = set()
+    for some in batched(names, ROWS_PER_TURN):
+        live.update(
+            each.peer for name in some for each in writes.holders(name) if each.is_reachable
+        )
+        await trio.lowlevel.checkpoint()
+    found = {
+        peer
+        for peer in live
+        if network.is_connected(peer) or network.topology.standing(peer) == Standing.ALIVE
+    }
+    contacts = filter(None, map(network.contact, sorted(live - found)))
+    greeted = sorted(contacts, key=lambda contact: -contact.reached_at)[:GREETED_COUNT_MAX]
+    if greeted:
+        since_us = clocks.read().monotonic_us
+        await driver.ask(Greet(tuple(contact.peer for contact in greeted)))
+        await driver.progressed.until(
+            lambda: all(contact.reached_at >= since_us for contact in greeted),
+            trio.current_time() + GREETING_WAIT_S,
+        )
+        found.update(contact.peer for contact in greeted if contact.reached_at >= since_us)
+    return found
