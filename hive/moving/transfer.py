@@ -312,11 +312,9 @@ def _moved_agents(old: Node, plan: Plan, agents: Mapping[str, str]) -> list[PutM
         if each["inception"] in agents
         if (chain := old.trust.chain_of(RecordId(bytes.fromhex(each["record"]))))
     }
-    signers = [
-        signed.to_bytes().hex()
-        for signed in (*current_orgs(old.trust), *current_issuers(old.trust))
-        if (chain := old.trust.chain_of(signed.id)) and chain.org == old.own.org
-    ]
+    own = old.own.org
+    signers = [x.to_bytes().hex() for x in current_orgs(old.trust) if x.record.inception == own]
+    signers += [x.to_bytes().hex() for x in current_issuers(old.trust) if x.record.org == own]
     return [MovedAgents(moved, signers).to_write()]
 
 
