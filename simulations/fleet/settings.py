@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from hive.protocol.settings.membership import SwimConfig
+
+CELL_SIZE_MAX: Final = SwimConfig().members_max
 _TABLES: Final = ("world", "phases", "users", "protocol", "events")
 _NEED_THE_DHT: Final = ("world.small_dht", "phases.idle_s", "users.questions")
 FAULTS: Final = (
@@ -25,6 +28,20 @@ FAULTS: Final = (
     "mass leave",
     "churn",
 )
+_FAULTS_OF_WHOLE_CELLS: Final = ("region cut", "region outage", "loss", "bursts", "reordering")
+"""The faults that treat all nodes of a cell alike."""
+WHOLE_RUN_HINT: Final = (
+    "select a whole region instead, or run every node: set world.whole_cells to 0, with fewer "
+    "nodes if necessary"
+)
+
+
+def selects_single_nodes(setting: str) -> bool:
+    """Whether a setting, such as `faults.crash`, can hit a node that `whole_cells` leaves out."""
+    table, _, key = setting.partition(".")
+    if table == "faults":
+        return key not in _FAULTS_OF_WHOLE_CELLS
+    return setting in ("users.revokes", "events.replacement", "events.revocation")
 
 
 def is_modelled(setting: str) -> bool:

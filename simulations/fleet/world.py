@@ -8,12 +8,12 @@ through its bootstrap addresses as usual.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from hive.errors import ConfigError
 from hive.protocol.config import PeerPorts
 from hive.protocol.membership.events import Joined
 from hive.protocol.membership.view import View
@@ -30,6 +30,8 @@ from .warm_start import Card, contacts_of
 
 REMOTE_CONTACT_COUNT: Final = 20
 """A node's first contacts beyond its cell, which it would have met while joining the DHT."""
+CLUSTER_CONTACT_COUNT_MIN: Final = 3
+"""How many of them must lie in its own cluster on average, for the cluster's ring to form."""
 
 
 class FleetWorld(World):
@@ -54,16 +56,12 @@ class FleetWorld(World):
         for number, card in cards.items():
             cells.setdefault(card.introduction.place, []).append(number)
         for cell in cells.values():
-            if len(cell) > (limit := self._config.membership.members_max):
-                said = f"a cell would have {len(cell)} nodes, and hive allows {limit}"
-                raise ConfigError(said, hint="raise world.cells or world.clusters")
             view = View.of(cards[at].member(cards[at].key.sign) for at in cell)
             self._first_views |= {at: view.copy_for(cards[at].own.peer) for at in cell}
         circle = sorted(nodes, key=lambda node: node.id)
-        for position, node in enumerate(circle):
-            remote = contacts_of(position, len(circle), REMOTE_CONTACT_COUNT)
-            cell = cells[cards[node.number].introduction.place]
-            contacts = (*cell, *(circle[each].number for each in remote))
+        remote = _remote_contacts({x.number: cards[x.number].introduction.place for x in circle})
+        for node in circle:
+            contacts = (*cells[cards[node.number].introduction.place], *remote[node.number])
             node.admitted = {other: None for other in contacts if other != node.number}
             self.start(node)
         self.run(self.now_us + 1)  # the nodes admit the federation's records
@@ -92,3 +90,22 @@ class FleetWorld(World):
             members=self._first_views.pop(node.number, None),
             make_discovery=partial(TableDiscovery, self._published),
         )
+
+
+def _remote_contacts(places: Mapping[int, Place]) -> dict[int, list[int]]:
+    """Each node's mutual contacts beyond its cell. `places` is by node number, in order of id.
+
+    Among many clusters, these few contacts could all lie outside the node's own, which the DHT's
+    hundreds would not. So it then gets a few within its cluster too.
+    """
+    clusters: dict[str, list[int]] = defaultdict(list)
+    for number, place in places.items():
+        clusters[place.cluster_scope].append(number)
+    circles = [(list(places), REMOTE_CONTACT_COUNT)]
+    if len(clusters) * CLUSTER_CONTACT_COUNT_MIN > REMOTE_CONTACT_COUNT:
+        circles += [(cluster, 2 * CLUSTER_CONTACT_COUNT_MIN) for cluster in clusters.values()]
+    contacts: dict[int, list[int]] = defaultdict(list)
+    for circle, count in circles:
+        for position, number in enumerate(circle):
+            contacts[number] += [circle[at] for at in contacts_of(position, len(circle), count)]
+    return contacts

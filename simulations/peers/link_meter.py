@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from collections.abc import Mapping
 
 from hive.wire.clock import SECOND_US
 
@@ -12,8 +13,8 @@ from .world.nodes import Node
 from .world.simulation import World
 from .world.traffic import kind_of
 
-_Bytes = dict[tuple[int, int], dict[str, int]]
-"""By second and node number, and then by kind of traffic."""
+_Bytes = dict[int, dict[tuple[int, bool], dict[str, int]]]
+"""By second, then by node number and whether it stayed within a cell, then by kind of traffic."""
 
 
 class LinkMeter:
@@ -26,25 +27,28 @@ class LinkMeter:
         self._world = world
         self._began_us = world.now_us
         self._second = 0
-        self._sent: _Bytes = defaultdict(lambda: defaultdict(int))
-        self._received: _Bytes = defaultdict(lambda: defaultdict(int))
+        self._sent = _no_bytes()
+        self._received = _no_bytes()
         world.network.on_send = self._count
 
     def _count(self, packet: Packet) -> None:
         kind = kind_of(self._world.performing)
-        self._sent[self._second, packet.source][kind] += packet.bytes_count
+        place_of = self._world.network.topology.place
+        here, there = place_of(packet.source), place_of(packet.destination)
+        is_in_cell = here.cluster == there.cluster and here.cell == there.cell
+        self._sent[self._second][packet.source, is_in_cell][kind] += packet.bytes_count
         if packet.is_lost:
             return
         for at_us in (packet.at_us, *packet.copies_at_us):
             second = (at_us - self._began_us) // SECOND_US
-            self._received[second, packet.destination][kind] += packet.bytes_count
+            self._received[second][packet.destination, is_in_cell][kind] += packet.bytes_count
 
     def end_second(self) -> None:
         """Must be called after each virtual second."""
+        tables = self._sent.pop(self._second, {}), self._received.pop(self._second, {})
         for node in self._world.nodes:
-            key = self._second, node.number
-            by_direction = self._sent.pop(key, {}), self._received.pop(key, {})
             if node.is_up:
+                by_direction = [_bytes_of(node, table) for table in tables]
                 self.usage.add(self._second, _role_of(node), node.weight, by_direction)
                 self.running_s[node.number] += self.usage.duration_s is None
         self._second += 1
@@ -54,6 +58,18 @@ class LinkMeter:
 
     def stop(self) -> None:
         self._world.network.on_send = None
+
+
+def _no_bytes() -> _Bytes:
+    return defaultdict(lambda: defaultdict(lambda: defaultdict(int)))
+
+
+def _bytes_of(node: Node, table: Mapping[tuple[int, bool], Mapping[str, int]]) -> Counter[str]:
+    """A node's bytes in one second and one direction, by kind of traffic."""
+    in_cell = node.number if node.counterpart is None else node.counterpart
+    total = Counter(table.get((in_cell, True), {}))
+    total.update(table.get((node.number, False), {}))
+    return total
 
 
 def _role_of(node: Node) -> str:

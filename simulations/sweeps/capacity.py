@@ -6,13 +6,17 @@ The estimate is fitted to the peak memory of measured runs.
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 from typing import Final
 
 from hive.errors import ConfigError
+from hive.protocol.membership.hierarchy import SEATS
 from hive.system import memory_limit_bytes
 from hive.wire.clock import SECOND_US
 
-from .scenario import NODE_COUNT_MAX, Scenario
+from ..fleet.settings import CELL_SIZE_MAX
+from ..fleet.world import REMOTE_CONTACT_COUNT
+from .scenario import NODE_COUNT_MAX, Scenario, WorldConfig
 from .shapes import org_numbers
 
 PROCESS_BYTES: Final = 90_000_000
@@ -25,6 +29,11 @@ COPY_BYTES: Final = 6_000
 AGENT_BYTES: Final = 1_000
 """For one agent of `[agents]` at one node."""
 FAULT_BYTES: Final = 1_000
+PLANNED_NODE_BYTES: Final = 1_000
+"""For each node of the scenario, also if it does not run."""
+USUAL_CELL_SIZE: Final = 125
+USUAL_CELL_COUNT_MAX: Final = 16
+"""The layout that a hint suggests: the nodes in a cell, and the cells in a cluster."""
 
 
 def memory_bytes() -> int:
@@ -53,16 +62,34 @@ def estimated_bytes(scenario: Scenario, level: str) -> int:
     return PROCESS_BYTES + _network_bytes(scenario, level) + _workload_bytes(scenario)
 
 
-def contact_count(scenario: Scenario, level: str) -> int:
-    """How many other nodes a node knows."""
+def running_count(scenario: Scenario) -> int:
+    """About how many nodes run."""
     world = scenario.world
-    cell_size = world.nodes // (world.clusters * world.cells)
+    cell_size = _cell_size(world)
+    private_count = len(world.orgs) if scenario.users.shared_percent < 100 else 0
+    absent_count = max(0, cell_size - SEATS - private_count)
+    return world.nodes - world.partial_cell_count * absent_count
+
+
+def contact_count(scenario: Scenario, level: str) -> int:
+    """How many other nodes a node that runs knows, on average."""
+    world = scenario.world
+    cell_size = _cell_size(world)
+    if world.partial_cell_count:
+        whole_count = world.whole_cells * cell_size
+        ring_size = SEATS * world.cells + REMOTE_CONTACT_COUNT
+        return ring_size + whole_count * cell_size // running_count(scenario)
     return min(world.nodes, cell_size + (DHT_CONTACT_COUNT if level == "peers" else 0))
+
+
+def _cell_size(world: WorldConfig) -> int:
+    return world.nodes // (world.clusters * world.cells)
 
 
 def _network_bytes(scenario: Scenario, level: str) -> int:
     contact_bytes = contact_count(scenario, level) * CONTACT_BYTES[level]
-    return scenario.world.nodes * (NODE_BYTES[level] + contact_bytes)
+    planned_bytes = scenario.world.nodes * PLANNED_NODE_BYTES
+    return planned_bytes + running_count(scenario) * (NODE_BYTES[level] + contact_bytes)
 
 
 def copy_count(scenario: Scenario) -> float:
@@ -74,20 +101,39 @@ def copy_count(scenario: Scenario) -> float:
     private_count = memory_count + agents.population - shared_count
     sizes = Counter(org_numbers(world, b"")).values()
     private_holder_count = sum(size * size for size in sizes) / world.nodes
-    return shared_count * world.nodes + private_count * private_holder_count
+    copies = shared_count * world.nodes + private_count * private_holder_count
+    return copies * running_count(scenario) / world.nodes
 
 
 def _workload_bytes(scenario: Scenario) -> int:
     world, agents, inject_s = scenario.world, scenario.agents, scenario.phases.inject_s
     fault_count = sum(event.per_hour for event in scenario.events) * world.nodes * inject_s / 3_600
     agent_bytes = agents.population * world.nodes * AGENT_BYTES
-    return round(copy_count(scenario) * COPY_BYTES + agent_bytes + fault_count * FAULT_BYTES)
+    copy_bytes = COPY_BYTES + scenario.users.memory_bytes
+    return round(copy_count(scenario) * copy_bytes + agent_bytes + fault_count * FAULT_BYTES)
 
 
 def _alternative(scenario: Scenario, room: int) -> str:
-    if estimated_bytes(scenario, "fleet") <= room:
-        return "run it as a fleet, with --set level=fleet"
-    if PROCESS_BYTES + _network_bytes(scenario, "fleet") <= room:
-        return "every level stores each write: use fewer writes, or a shorter phases.inject_s"
-    level = "" if scenario.world.level == "fleet" else "level=fleet with "
-    return f"use {level}fewer nodes or more cells, or else `hive simulate kernel`"
+    world = scenario.world
+    sampled = _with_one_whole_cell(scenario)
+    if estimated_bytes(sampled, "fleet") <= room and not world.partial_cell_count:
+        keys = ("level", "clusters", "cells", "whole_cells")
+        changed = (key for key in keys if getattr(sampled.world, key) != getattr(world, key))
+        options = " ".join(f"--set {key}={getattr(sampled.world, key)}" for key in changed)
+        return f"run one cell whole, and only the super-peers of the others: {options}"
+    if PROCESS_BYTES + _network_bytes(sampled, "fleet") <= room and world.whole_cells <= 1:
+        return (
+            "every node stores each write: use fewer or smaller writes, or a shorter "
+            "phases.inject_s. A fleet with world.whole_cells = 1 runs the fewest nodes"
+        )
+    return "use fewer nodes, or a fleet with world.whole_cells = 1 and cells of up to 500 nodes"
+
+
+def _with_one_whole_cell(scenario: Scenario) -> Scenario:
+    """Divides the nodes into cells of the usual size, if the scenario's are too large."""
+    world = scenario.world
+    if _cell_size(world) >= CELL_SIZE_MAX or world.clusters * world.cells == 1:
+        cell_count = -(-world.nodes // USUAL_CELL_SIZE)
+        clusters = world.clusters * -(-cell_count // (world.clusters * USUAL_CELL_COUNT_MAX))
+        world = replace(world, clusters=clusters, cells=-(-cell_count // clusters))
+    return replace(scenario, world=replace(world, level="fleet", whole_cells=1))

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from ..engine.calibration import measure
 from ..fleet.roster import FleetConfig
 from ..fleet.runner import PEER_BYTES, RunOptions, peers_at_once
-from .capacity import PROCESS_BYTES, contact_count, copy_count, estimated_bytes
+from .capacity import PROCESS_BYTES, contact_count, copy_count, estimated_bytes, running_count
 from .scenario import Scenario
 
 PROBE_S: Final = 0.016
@@ -107,4 +107,4 @@ def _cpu_s(scenario: Scenario) -> float:
     node_s = seconds * (GOVERNED_NODE_SECOND_S if scenario.governance.voters else NODE_SECOND_S)
     node_s += contact_count(scenario, world.level) * CONTACT_S[world.level]
     node_s += scenario.agents.population * COPY_S + scenario.years.count * NODE_YEAR_S
-    return world.nodes * node_s + copy_count(scenario) * COPY_S
+    return running_count(scenario) * node_s + copy_count(scenario) * COPY_S

@@ -20,7 +20,7 @@ from hive.trust.records import KEY_COUNT_MAX
 from ..engine.protocol_settings import ProtocolSettings
 from ..engine.randomness import MILLION
 from ..engine.topology import REGIONS, matrix_of_clusters
-from ..fleet.settings import is_modelled
+from ..fleet.settings import WHOLE_RUN_HINT, is_modelled, selects_single_nodes
 from ..nodes.features import FAULTS, OTHER_FAULTS, ClientSettings
 from ..nodes.script import EXITS, NODES, REVOCATION_VERBS, SHARING_VERBS
 from ..peers.faults.byzantine import LIES
@@ -102,6 +102,8 @@ class WorldConfig:
     """The total number of clusters, assigned to the regions in turn, and the zones per cluster."""
     cells: int = 1
     """Cells per cluster. Each cell gets one node from every zone before the next cell gets any."""
+    whole_cells: int = 0
+    """If above 0, a fleet runs this many cells whole, and only a few nodes of each other cell."""
     network: str = "internet"
     """Which presets the peers use: `lan` or `internet`."""
     loss: float = 0.0
@@ -149,6 +151,11 @@ class WorldConfig:
             raise ConfigError("zones must be at least 1", hint="every node needs a zone")
         if self.cells < 1:
             raise ConfigError("cells must be at least 1", hint="every node needs a cell")
+        if self.whole_cells < 0:
+            raise ConfigError("whole_cells must not be negative", hint="0 runs every node")
+        if self.whole_cells and self.level != "fleet":
+            hint = "set world.level to fleet, or world.whole_cells to 0"
+            raise ConfigError("whole_cells needs the level fleet", hint=hint)
         if self.network not in NETWORKS:
             raise ConfigError("network must be lan or internet")
         if not 0 <= self.loss < 1:
@@ -160,6 +167,11 @@ class WorldConfig:
         _require_between(self, "root_holders", 1, KEY_COUNT_MAX)
         _require_between(self, "frame_cost_us", 0, COST_US_MAX)
         _require_between(self, "delta_cost_us", 0, COST_US_MAX)
+
+    @property
+    def partial_cell_count(self) -> int:
+        """The cells of which only some nodes run."""
+        return max(0, self.clusters * self.cells - self.whole_cells) if self.whole_cells else 0
 
     def _check_org_sizes(self) -> None:
         sizes = self.org_sizes
@@ -421,6 +433,21 @@ def _check_fleet(file: _File, scenario: Scenario) -> None:
         said = f"a fleet cannot model {', '.join(refused)}"
         hint = "remove these settings, or use the level peers"
         raise file.wrong(said, *refused[0].split(".", 1), hint=hint)
+    if scenario.world.partial_cell_count:
+        _check_whole_cells(file, scenario)
+
+
+def _check_whole_cells(file: _File, scenario: Scenario) -> None:
+    """Refuses what selects single nodes, also for the seeds that would draw only running ones."""
+    reason = "selects single nodes, and most nodes are not run"
+    for number, event in enumerate(scenario.events, 1):
+        is_single = event.per_hour or event.share < 1
+        if event.share and (is_single or selects_single_nodes(f"events.{event.fault}")):
+            said = f"whole_cells cannot answer event {number} ({event.fault}): it {reason}"
+            raise file.wrong(said, f"events.{number}", "fault", hint=WHOLE_RUN_HINT)
+    for setting in filter(selects_single_nodes, changed_settings(replace(scenario, events=()))):
+        said = f"whole_cells cannot answer {setting}: it {reason}"
+        raise file.wrong(said, *setting.split(".", 1), hint=WHOLE_RUN_HINT)
 
 
 def _check_whole_nodes(file: _File, scenario: Scenario) -> None:
@@ -595,6 +622,8 @@ def _build_section(file: _File, cls: type, given: dict[str, Any], section: str) 
 def _implied_by(world: Mapping[str, Any]) -> dict[str, Any]:
     """The defaults of `[world]` that follow from its other keys."""
     implied: dict[str, Any] = {"clusters": max(len(REGIONS), len(world.get("regions", ())))}
+    if world.get("whole_cells"):
+        implied["level"] = "fleet"
     if sizes := world.get("org_sizes"):
         implied["nodes"] = sum(sizes)
         implied["orgs"] = tuple(f"org-{number + 1}" for number in range(len(sizes)))
@@ -738,8 +767,10 @@ def _fields_of(scenario: Scenario) -> dict[str, dict[str, Any]]:
 def to_plain(scenario: Scenario) -> dict[str, Any]:
     """The scenario for JSON, without its matrix and without disabled tables."""
     data: dict[str, Any] = _fields_of(scenario)
+    if not scenario.world.whole_cells:
+        del data["world"]["whole_cells"]  # keeps the fingerprints of recorded results
     if not scenario.governance.voters:
-        del data["governance"]  # keeps the fingerprints of recorded results
+        del data["governance"]
     if not scenario.shape.nodes_max:
         del data["shape"]
     if not scenario.durability.writes:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
 from hive.batches import batched
-from hive.errors import StateError
+from hive.errors import ConfigError, StateError
 from hive.wire.clock import SECOND_US
 
 from ..nodes.script import without
@@ -97,7 +97,10 @@ class Shrinker:
     def _try(self, case: Case) -> bool:
         if time.process_time() > self._until:
             return False
-        outcome = self._run(case)
+        try:
+            outcome = self._run(case)
+        except ConfigError:  # with `whole_cells`, a part of a region's outage cannot be run
+            return False
         if self.promise not in [violation.promise for violation in outcome.violations]:
             return False
         if case.scenario.clients.length and _failed_check(outcome) != _failed_check(self.outcome):

@@ -54,6 +54,9 @@ COMMENTS: Final[dict[str, str]] = {
     "world.clusters": "Clusters in total; at least one per region.",
     "world.zones": "Zones per cluster.",
     "world.cells": "Cells per cluster.",
+    "world.whole_cells": "If above 0, a fleet runs only this many cells whole. Of the others it "
+    "runs the super-peers and a few further nodes, and scales the figures up. Faults must then hit "
+    "whole regions.",
     "world.network": 'Timing preset: "internet" or "lan".',
     "world.loss": "Fraction of packets lost throughout the run, even after the faults end.",
     "world.matrix": "Round-trip times in ms between the regions: a file relative to this one, or "
@@ -63,7 +66,7 @@ COMMENTS: Final[dict[str, str]] = {
     "unequal, as the exponent of Zipf's law.",
     "world.cluster_skew": "The same for clusters.",
     "world.root_holders": "The first organisations, up to this many, hold a root key and attest "
-    "freshness. At most 16.",
+    "freshness. `hive init` makes one, and there can be 16.",
     "world.small_dht": "If true, DHT buckets hold 5 contacts instead of 20. A node then meets only "
     "some of the others, as in a larger network, and a run costs less.",
     "world.frame_cost_us": "A node's CPU time for each frame that it receives, in microseconds.",

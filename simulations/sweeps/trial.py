@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeVar
@@ -20,6 +21,7 @@ from hive.node.peer_settings import peer_config
 from hive.protocol.events import Endpoint
 from hive.protocol.peer import Peer
 from hive.trust.identity.issuing import NODE_QUOTA, NodePlace
+from hive.trust.records import KEY_COUNT_MAX
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream
@@ -35,6 +37,8 @@ from ..engine.topology import (
     matrix_of_clusters,
     matrix_of_round_trips,
 )
+from ..fleet.carrying import Plan, with_whole_cells
+from ..fleet.sample import PlannedNode, partial_cells, require_cell_sizes
 from ..fleet.shards import young_only
 from ..fleet.world import FleetWorld
 from ..nodes.captures.generator import draw_capture_script
@@ -66,7 +70,7 @@ from ..peers.invariants.residency import law_of
 from ..peers.meter import Meter
 from ..peers.world import workload as deed_data
 from ..peers.world.case_fields import nodes_of
-from ..peers.world.federation import found
+from ..peers.world.federation import Federation, found
 from ..peers.world.livelock import StormError
 from ..peers.world.nodes import Identity
 from ..peers.world.simulation import PeerFactory, World
@@ -88,7 +92,7 @@ from .healing import Healing
 from .line_numbers import line_of
 from .repairs import Scans
 from .revocations import PartialViewRevocations
-from .scenario import SCENARIOS, Scenario, of_plain, to_plain
+from .scenario import SCENARIOS, Scenario, WorldConfig, of_plain, to_plain
 from .shapes import org_numbers, places, shape_of, with_drawn_shape, with_small_dht
 
 CASE_VERSION: Final = 1
@@ -162,7 +166,9 @@ def parse_case(text: str) -> Case:
             hint="run it with the hive that wrote it, or sweep its scenario and seed again",
         )
     try:
-        scenario = of_plain(data["scenario"], str(data["name"]), SCENARIOS, text)
+        # A case that does not name its root holders was saved when all organisations were.
+        world = {"root_holders": KEY_COUNT_MAX, **data["scenario"].get("world", {})}
+        scenario = of_plain(data["scenario"] | {"world": world}, str(data["name"]), SCENARIOS, text)
         require_room(scenario)
         if not isinstance(data["seed"], int) or not 0 <= data["seed"] < SEED_END:
             line = line_of(text, "", "seed")
@@ -257,6 +263,8 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     planted += region_loss(scenario.agents, scope, seed)
     planted += planned_faults(key, scenario.events, scope, world.orgs)
     faults = (*draw_faults(key, scenario.chances_ppm, scope), *planted)
+    if world.level == "fleet":
+        _require_runnable_cells(world, scope, faults)
     deeds = draw_user_actions(
         key,
         scenario.users,
@@ -270,6 +278,13 @@ def case_of(scenario: Scenario, seed: int) -> Case:
         writes = draw_burst(key, world.nodes, (burst.at_us, burst.ends_us), len(deeds))
         deeds = tuple(sorted((*deeds, *writes), key=lambda deed: deed.at_us))
     return Case(scenario=scenario, seed=seed, faults=faults, deeds=deeds)
+
+
+def _require_runnable_cells(world: WorldConfig, scope: FaultScope, faults: Sequence[Fault]) -> None:
+    placed = [scope.topology.place(number) for number in range(world.nodes)]
+    require_cell_sizes(placed)
+    if world.partial_cell_count:
+        partial_cells(placed, world.whole_cells, faults)
 
 
 def fault_scope(scenario: Scenario, seed: int) -> FaultScope:
@@ -364,11 +379,15 @@ class Trial:
         on_progress: Progress = lambda: None,
     ) -> None:
         """The run ends early once one of the guarantees in `stop_at` is violated."""
+        federation = _federation_of(case)
+        plan = _plan_of(case, federation)
+        case = replace(case, faults=plan.faults, deeds=plan.deeds)
         self.case = case
+        """Its faults and user actions are those of the nodes that run."""
         self._stop_at = stop_at
         self._on_progress = on_progress
         scenario = case.scenario
-        self.world = _build(case, make, journal)
+        self.world = _build(case, federation, plan.nodes, make, journal)
         self.liars = _choose_liars(case, self.world)
         if alter is not None:
             alter(self.world)
@@ -581,6 +600,17 @@ class Trial:
         for node in self.world.nodes:
             start_again(self.world, node)
 
+    def _nodes_run(self) -> dict[str, int]:
+        """What was run, if the scenario leaves nodes out."""
+        settings = self.case.scenario.world
+        if not settings.partial_cell_count:
+            return {}
+        return {
+            "nodes_run": len(self.world.nodes),
+            "cells": len({node.identity.record.record.cell for node in self.world.nodes}),
+            "whole_cells": settings.whole_cells,
+        }
+
     def _outcome(self, converged_us: int | None, cpu_s: float) -> Outcome:
         world = self.world
         for node in world.nodes:
@@ -603,7 +633,7 @@ class Trial:
             cpu_s=cpu_s,
             traffic={pair: row.bytes_count for pair, row in traffic.items()},
             years=tuple(self.years.years) if self.years else (),
-            shape=shape_of(self.case.scenario),
+            shape=shape_of(self.case.scenario) | self._nodes_run(),
             level=self.case.scenario.world.level,
             measurements=self.meter.measurements(self.case.fault_spans(), converged_us, revoked),
         )
@@ -625,24 +655,50 @@ def topology_of(scenario: Scenario, seed: int) -> Topology:
     return Topology(config, matrix)
 
 
-def _build(case: Case, make: PeerFactory, journal: Journal | None) -> World:
-    scenario, settings = case.scenario, case.scenario.world
-    orgs = org_numbers(settings, _key(case.seed))
+def _federation_of(case: Case) -> Federation:
+    settings = case.scenario.world
+    largest_org = max(Counter(org_numbers(settings, _key(case.seed))).values())
     spare_count = SPARE_IDENTITY_COUNT + sum(isinstance(x, Replacement) for x in case.faults)
-    federation = found(
+    return found(
         settings.orgs,
         f"{case.seed % FEDERATION_COUNT}",
-        node_quota=max(NODE_QUOTA, max(map(orgs.count, orgs)) + spare_count),
+        node_quota=max(NODE_QUOTA, largest_org + spare_count),
         holder_count=settings.root_holders,
     )
-    topology = topology_of(scenario, case.seed)
+
+
+def _plan_of(case: Case, federation: Federation) -> Plan:
+    settings, key = case.scenario.world, _key(case.seed)
+    orgs = org_numbers(settings, key)
+    nodes = [
+        PlannedNode(
+            number=number,
+            org=federation.orgs[settings.orgs[orgs[number]]],
+            region=settings.regions[place.region],
+            place=place,
+            is_issuer=number < len(settings.orgs),
+        )
+        for number, place in enumerate(places(settings, key, topology_of(case.scenario, case.seed)))
+    ]
+    plan = Plan(nodes, case.faults, case.deeds)
+    return with_whole_cells(plan, settings.whole_cells) if settings.partial_cell_count else plan
+
+
+def _build(
+    case: Case,
+    federation: Federation,
+    nodes: Sequence[PlannedNode],
+    make: PeerFactory,
+    journal: Journal | None,
+) -> World:
+    scenario, settings = case.scenario, case.scenario.world
     node = NodeConfig(network=settings.network)
     law = law_of(dict(scenario.residency))
     config = scenario.collection.applied_to(scenario.protocol.applied_to(peer_config(node)))
     config = with_small_dht(config) if settings.small_dht else config
     world = (FleetWorld if settings.level == "fleet" else World)(
         federation,
-        topology,
+        topology_of(scenario, case.seed),
         _key(case.seed),
         config=shortened(config) if scenario.governance.voters else config,
         datagrams=datagram_config(node),
@@ -650,25 +706,28 @@ def _build(case: Case, make: PeerFactory, journal: Journal | None) -> World:
         make=make,
         journal=journal,
     )
-    for number, place in enumerate(places(settings, _key(case.seed), topology)):
-        name = settings.orgs[orgs[number]]
-        org = federation.orgs[name]
-        region = topology.regions[place.region]
-        identity = Identity(
-            org=name,
-            name=f"node-{number}",
-            region=region,
-            record=org.node(
-                f"node-{number}", NodePlace(region, f"zone-{place.zone}", place.cell_name)
-            ),
-            endpoint=Endpoint(f"10.{place.cluster}.{number >> 8}.{number & 255}", 7_000),
-            agents=(org.agent(f"agent-{number}"),),
-            is_issuer=number < len(settings.orgs),
-        )
-        added = world.add(identity, place)
+    for planned in nodes:
+        added = world.add(_identity_of(planned), planned.place)
+        added.weight = planned.weight
+        added.counterpart = planned.counterpart
         added.frame_cost_us = settings.frame_cost_us
         added.delta_cost_us = settings.delta_cost_us
     return world
+
+
+def _identity_of(node: PlannedNode) -> Identity:
+    number, place = node.number, node.place
+    return Identity(
+        org=node.org.name,
+        name=node.name,
+        region=node.region,
+        record=node.org.node(
+            node.name, NodePlace(node.region, f"zone-{place.zone}", place.cell_name)
+        ),
+        endpoint=Endpoint(f"10.{place.cluster}.{number >> 8}.{number & 255}", 7_000),
+        agents=tuple(node.org.agent(f"agent-{each}") for each in (number, *node.carried)),
+        is_issuer=node.is_issuer,
+    )
 
 
 def _choose_liars(case: Case, world: World) -> tuple[int, ...]:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from hive.memory.proofs.fork import parse_fork_untrusted
+from hive.protocol.membership.hierarchy import RINGS
 from hive.protocol.membership.messages import Standing
 from hive.protocol.ports import KeptFork
 from hive.protocol.state.digests import replica_digest
-from hive.wire.ids import Digest
+from hive.protocol.state.place import Level, Place
+from hive.wire.ids import Digest, PeerId
 
 from ..world.nodes import Node
 from ..world.simulation import World
@@ -112,9 +115,16 @@ class Convergence:
 
     def members(self) -> Iterator[Comparison]:
         """M1: each node sees the members of its cell and of its rings as alive."""
+        by_id = {node.id: node for node in self._nodes}
+        cells: dict[Place, list[PeerId]] = defaultdict(list)
+        for node in self._nodes:
+            cells[node.machine.hierarchy.place].append(node.id)
         for node in self._nodes:
             hierarchy = node.machine.hierarchy
-            for other in self._nodes:
+            groups = filter(None, map(hierarchy.group, (Level.CELL, *RINGS)))
+            ids = {*cells[hierarchy.place], *(each.peer for swim in groups for each in swim.view)}
+            others = (by_id[id] for id in ids if id in by_id)
+            for other in sorted(others, key=lambda other: other.number):
                 standing = hierarchy.standing(other.id)
                 is_near = hierarchy.place == other.machine.hierarchy.place
                 if node is not other and (standing is not None or is_near):

@@ -42,7 +42,7 @@ from hive.trust.records import (
 from hive.trust.revocation import COMPROMISED, make_revocation
 from hive.trust.roots import federation_of, first_root
 from hive.wire.clock import MILLISECOND_US
-from hive.wire.ids import Digest, FederationId, Inception, peer_id
+from hive.wire.ids import Digest, FederationId, Inception, PeerId, peer_id
 
 FOUNDED_MS: Final = 1_700_000_000_000
 START_US: Final = (FOUNDED_MS + 1_000) * MILLISECOND_US
@@ -79,6 +79,11 @@ class Org:
     key_of: KeyOf = key
 
     @property
+    def id(self) -> Inception:
+        """The organisation's identity."""
+        return Inception(self.issuer.record.org)
+
+    @property
     def issuer_key(self) -> Ed25519Key:
         """The issuer's signing key."""
         return self.key_of(f"{self.label}/{self.name}-issuer")
@@ -90,6 +95,13 @@ class Org:
     def datagram_key(self, name: str) -> DatagramKey:
         """The key for the datagrams of one of its nodes."""
         return datagram_key(f"{self.label}/{self.name}/{name}")
+
+    def peer_id_of(self, name: str) -> PeerId:
+        """The id that one of its nodes has, without the cost of issuing its record."""
+        next_digest = self.key(f"{name}-next").public.digest
+        return peer_id(
+            identity_of(NodeRecord, self.id, self.key(name).public, next_digest), self.id
+        )
 
     def node(
         self, name: str, place: NodePlace, not_before_ms: int = FOUNDED_MS

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, fields, replace
+from dataclasses import asdict, dataclass, field, fields, replace
 from fractions import Fraction
 from itertools import cycle
 from typing import Any, Final
@@ -39,6 +39,12 @@ class UserAction(ABC):
 
     at_us: int
     node: int
+    agent_index: int = field(default=0, repr=False)
+    """Above 0 for the agent of an absent node. A run sets it, so case files do not have it."""
+
+    def agent_at(self, node: Node) -> Inception:
+        """The agent that acts."""
+        return Inception(node.identity.agents[self.agent_index].record.inception)
 
     @abstractmethod
     def do(self, world: World, node: Node) -> None:
@@ -65,7 +71,7 @@ class Remember(UserAction):
         return self.namespace or _namespace(node, self.is_common)
 
     def do(self, world: World, node: Node) -> None:
-        self._write(world, node, _agent(node))
+        self._write(world, node, self.agent_at(node))
 
     def _write(self, world: World, node: Node, agent: Inception) -> None:
         texts = [
@@ -115,14 +121,14 @@ class ForgetOwn(UserAction):
             for id in answer.ids
             if (kept := node.store.delta(id)) is not None
             and kept.delta.header.kind == Kind.MEMORY
-            and kept.delta.header.author == _agent(node)
+            and kept.delta.header.author == self.agent_at(node)
             and kept.delta.header.namespace == namespace
         ]
         if held:
             target = held[self.number % len(held)]
             body = ForgetBody(_salt(f"forget {self.number}"), (target,), "test")
             draft = Draft(Kind.FORGET, body)
-            world.ask(node, Author(_agent(node), namespace, (draft,)))
+            world.ask(node, Author(self.agent_at(node), namespace, (draft,)))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,7 +139,7 @@ class RecallText(UserAction):
 
     def do(self, world: World, node: Node) -> None:
         text = WORDS[self.number % len(WORDS)]
-        world.recall(node, Recall(_agent(node), text, "", 10))
+        world.recall(node, Recall(self.agent_at(node), text, "", 10))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -149,10 +155,6 @@ class Revoke(UserAction):
         """The signed revocation record."""
         ended = world.nodes[self.of].identity
         return world.federation.orgs[ended.org].revocation(ended.agents[0], self.at_us)
-
-
-def _agent(node: Node) -> Inception:
-    return Inception(node.identity.agents[0].record.inception)
 
 
 def _namespace(node: Node, is_common: bool) -> str:
@@ -313,7 +315,7 @@ def plain(deed: UserAction) -> dict[str, Any]:
     """The action as JSON data."""
     return {
         "kind": type(deed).__name__,
-        **{each.name: getattr(deed, each.name) for each in fields(deed)},
+        **{each.name: getattr(deed, each.name) for each in fields(deed) if each.repr},
     }
 
 
@@ -322,6 +324,8 @@ def parse(data: dict[str, Any]) -> UserAction:
     cls = _BY_NAME.get(str(data.get("kind")))
     if cls is None:
         raise ConfigError(f"unknown action {data.get('kind')}")
+    if "agent_index" in data:
+        raise ConfigError(f"{cls.__name__} has no agent_index")
     deed: UserAction = build_checked(
         cls, {name: value for name, value in data.items() if name != "kind"}
     )

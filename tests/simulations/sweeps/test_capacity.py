@@ -1,3 +1,5 @@
+import re
+
 import pytest
 
 from hive.errors import ConfigError
@@ -11,9 +13,9 @@ from simulations.sweeps.trial import case_of
     [
         ({"nodes": "1200", "cells": "10"}, 1, "--set level=fleet"),
         ({"nodes": "900", "cells": "10"}, 1, "--set level=fleet"),
-        ({"nodes": "90000"}, 1, "hive simulate kernel"),
-        ({"nodes": "90000", "level": "fleet"}, 1, "use fewer nodes"),
-        ({"writes": "1000000000"}, 1, "fewer writes"),
+        ({"nodes": "10000", "level": "fleet", "cells": "27"}, 1, ": --set whole_cells=1"),
+        ({"nodes": "900000"}, 1, "use fewer nodes, or a fleet with world.whole_cells = 1"),
+        ({"writes": "1000000000"}, 1, "fewer or smaller writes"),
         ({}, 100, "--workers"),
     ],
 )
@@ -23,3 +25,12 @@ def test_a_scenario_that_does_not_fit_is_refused(monkeypatch, settings, run_coun
     with pytest.raises(ConfigError) as refused:
         capacity.require_room(case_of(scenario, 0).scenario, run_count)
     assert hint in refused.value.hint
+
+
+def test_the_settings_that_a_refusal_for_size_suggests_are_accepted(monkeypatch):
+    monkeypatch.setattr(capacity, "memory_bytes", lambda: 2_000_000_000)
+    scenario = with_settings(parse("", "test"), {"nodes": "10000"})
+    with pytest.raises(ConfigError) as refused:
+        case_of(scenario, 0)
+    suggested = dict(re.findall(r"--set (\w+)=(\w+)", refused.value.hint))
+    assert case_of(with_settings(scenario, suggested), 0).scenario.world.whole_cells == 1
