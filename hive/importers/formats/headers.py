@@ -75,7 +75,7 @@ def likely_header(rows: Sequence[Row], *, is_new: bool) -> Row | None:
     """Unless the source `is_new`, no row that it may have stored is taken for a title."""
     if not any(row.width > 1 for row in rows):
         return None
-    at = _prose_count(rows) if is_new else 0
+    at = max(_prose_count(rows), _label_count(rows)) if is_new else 0
     at += _first_full(rows[at:])
     if is_new and _is_sparse_title(rows[at:]):
         at += 1
@@ -110,6 +110,14 @@ def _prose_count(rows: Sequence[Row]) -> int:
     return count if is_table and has_prose and count < TITLE_COUNT_MAX else 0
 
 
+def _label_count(rows: Sequence[Row]) -> int:
+    """How many of the first rows are like `Month:,May`, if a blank line ends them."""
+    others = (at for at, row in enumerate(rows) if row.cells[1:] and not row.cells[0].endswith(":"))
+    count = next(others, 0)
+    follows_gap = 0 < count < TITLE_COUNT_MAX and rows[count - 1].line < rows[count].line - 1
+    return count if follows_gap and not _is_record(rows[count], rows[count + 1 :]) else 0
+
+
 def _first_full(rows: Sequence[Row]) -> int:
     """The position of the first row that is as wide as most."""
     split = [row for row in rows if row.width > 1]
@@ -139,8 +147,9 @@ def _is_like_title(row: Row, lower: Row, below: Sequence[Row]) -> bool:
     if _word_score(row, below) or len(lower.cells) < len(row.cells) or _has_repeats(lower):
         return False
     has_word = any(len(cell) > _UNIT_CHARACTERS_MAX and cell[0].isalpha() for cell in lower.cells)
-    is_full = not any(map(is_missing, lower.cells))
-    if has_word and is_full and len(below) > 2 and name_score(lower, below) >= _NUMBERS_SCORE:
+    has_one_case = len({cell[:1].islower() for cell in lower.cells}) == 1
+    is_alike = has_one_case and not any(map(is_missing, lower.cells))
+    if has_word and is_alike and len(below) > 2 and name_score(lower, below) >= _NUMBERS_SCORE:
         return True
     return 2 * _common_count(lower) > len(lower.cells)
 

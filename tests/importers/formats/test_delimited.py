@@ -74,6 +74,8 @@ def cells(document):
         ("Staff\n\nName\nAnn\nBo\n", 3, "Ann/Bo"),
         ("Country,\nChad,65.8\nMali,51.7\n", 1, "Chad 65.8/Mali 51.7"),
         ("Why?,,How?\nResponse,Other,Response\nA,,3\n", 1, "Response Other Response/A 3"),
+        ("Name:,Ann\nMonth:,May\n\nDay,Hours\nMon,8\nTue,7\n", 4, "Mon 8/Tue 7"),
+        ("Pupil,Grade\nAnn,absent\nBo,2\nCy,1\nDi,3\n", 1, "Ann absent/Bo 2/Cy 1/Di 3"),
         ("sep=;\na;b\n1,5;2\n", 2, "1,5 2"),
         ("name,city,\nAnn,Linz,12.5\nBo,Graz,3.0\n", 1, "Ann Linz 12.5/Bo Graz 3.0"),
         ("name,city\nAnn,Linz,\nBo,Graz,\n", 1, "Ann Linz/Bo Graz"),
