@@ -177,7 +177,8 @@ class NodeConfig:
     """The estimated private memory in MiB of the embedded search index; mapped files do not count.
     Partners are held back before it is full. If the own organisation alone fills it, searches fail
     while writes go on. 0 means 4,096, but partners are then held back at half of the machine's or
-    container's memory beyond 256 MiB, if that is less (at least 32)."""
+    container's memory beyond 256 MiB, if that is less (at least 32). With search in Postgres, it
+    counts the node's sketch, and only holds partners back."""
     governance_archive: bool = False
     """Keep the whole governance log, and fetch what is missing. Voters and nodes with a
     `postgres_url` always do; the others prune it."""

@@ -155,12 +155,12 @@ def _open_index(node: NodeParts) -> SearchBackend:
     """Opens the search index, and rebuilds one that belongs to another store. Blocks."""
     from hive.search.index import SearchIndex
 
-    if node.store.is_read_only:
-        return SearchIndex(None, *node.storage.embedding.for_index(), node.storage.index_shares)
-    if node.storage.postgres and node.storage.postgres.searches:
-        return node.storage.postgres.open_index(*node.storage.embedding.for_index())
     made = node.storage.embedding.for_index()
     shares = node.storage.index_shares
+    if node.store.is_read_only:
+        return SearchIndex(None, *made, shares)
+    if node.storage.postgres and node.storage.postgres.searches:
+        return node.storage.postgres.open_index(*made, shares)
     open_index = partial(
         SearchIndex, node.home.recall, *made, shares, is_lazy=True, syncs_forgets=False
     )

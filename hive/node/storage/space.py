@@ -66,7 +66,9 @@ class SpaceMeter:
         store_bytes = self._store.usage().bytes_used
         graph_bytes = sum(_file_sizes(self._home.graph))
         search_bytes = self._measure_search_files()
-        next_snapshot_bytes = max(search_bytes, sum(index.org_bytes.values()) if index else 0)
+        is_saved = self._node is not None and self._node.indexer.is_local
+        unsaved_bytes = sum(index.org_bytes.values()) if index and is_saved else 0
+        next_snapshot_bytes = max(search_bytes, unsaved_bytes)
         excess_bytes = max(0, graph_bytes + next_snapshot_bytes - store_bytes)
 
         available = self._store.volume_space().free_bytes + store_bytes + graph_bytes + search_bytes
@@ -80,7 +82,7 @@ class SpaceMeter:
 
     def _index_usage(self) -> IndexUsage | None:
         node = self._node
-        if node is None or not node.indexer.is_local:
+        if node is None:
             return None
         row = node.indexer.followed_row or 0  # first, so that the sizes include this row
         bytes_max = node.search_memory_mib_max * MIB

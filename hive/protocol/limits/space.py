@@ -23,7 +23,7 @@ class Resource(StrEnum):
 
 
 class IndexUsage(NamedTuple):
-    """The memory of the embedded search index."""
+    """The memory of the embedded search index, or of the sketch of the one in Postgres."""
 
     bytes_max: int
     org_bytes: Mapping[bytes, int]
@@ -36,7 +36,7 @@ class Space:
     disk_capacity_bytes: int = _NO_LIMIT
     """The largest store for which the volume also has room for the indexes and an erasure pass."""
     index: IndexUsage | None = None
-    """None if the node does not maintain an embedded index."""
+    """None if the node is offline, and so keeps no index up to date."""
     graph_row: int = _NO_LIMIT
     """The measured files of the graph have every row up to this one."""
 

@@ -70,6 +70,7 @@ from hive.search.storage.catalogue import (
     label_hash,
     labels_of,
 )
+from hive.search.storage.shares import IndexShares
 from hive.store.postgres.database import Database
 from hive.store.postgres.halves import rewrite_entries
 from hive.store.postgres.schema import CLEAR_SEARCH, Connection
@@ -153,11 +154,18 @@ class PostgresIndex:
     unsaved_count = 0
     size_bytes = 0
 
-    def __init__(self, database: Database, embedder: Embedder, config: SearchIndexConfig) -> None:
+    def __init__(
+        self,
+        database: Database,
+        embedder: Embedder,
+        config: SearchIndexConfig,
+        shares: IndexShares | None = None,
+    ) -> None:
         """Opens the index, and empties it if another model or analyser built it."""
         self._database, self._embedder = database, embedder
         self._config = config
-        self._sketch = Sketch(embedder.dimensions)
+        self._shares = shares or IndexShares()
+        self._sketch = Sketch(embedder.dimensions, self._shares)
         self._changing = threading.RLock()
         """Makes a change of the table and the same change of the sketch one step."""
         self.last_row = 0
@@ -181,7 +189,7 @@ class PostgresIndex:
             if has_duplicates or model != index_version(self._embedder):
                 self.clear()
             elif has_gaps or row < self._sketch.last_row:
-                self._sketch = Sketch(self._embedder.dimensions)
+                self._sketch = Sketch(self._embedder.dimensions, self._shares)
 
     def clear(self) -> None:
         """Empties the index, so that it is rebuilt from the store."""
@@ -192,7 +200,7 @@ class PostgresIndex:
                 connection.execute("UPDATE search_state SET model = %s", [model])
             self.last_row = self.complete_row = 0
             self.last_delta = None
-            self._sketch = Sketch(self._embedder.dimensions)
+            self._sketch = Sketch(self._embedder.dimensions, self._shares)
 
     def feed(self, entries: Iterable[Entry]) -> int:
         remaining, added_count = iter(entries), 0
@@ -207,7 +215,7 @@ class PostgresIndex:
         with self._changing:
             self._sketch.forget(row_ids)
             if self._sketch.forgotten_count > max(RELOAD_ROWS_MIN, self._sketch.count // 2):
-                self._sketch = Sketch(self._embedder.dimensions)
+                self._sketch = Sketch(self._embedder.dimensions, self._shares)
             with self._transaction(writes=True) as connection:
                 connection.execute(_DELETE_ROWS, {"rows": list(row_ids)})
 

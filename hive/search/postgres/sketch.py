@@ -7,6 +7,7 @@ filters. The sketch is never saved: it is read from Postgres, so an erasure has 
 from __future__ import annotations
 
 import threading
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from math import pi, sqrt
@@ -29,6 +30,7 @@ from hive.search.storage.postings import (
     SealedPostings,
     joined_postings,
 )
+from hive.search.storage.shares import IndexShares
 from hive.search.storage.signs import Bits, Probe, planes_of, set_in_planes, sign_words, signs_of
 from hive.search.text.dates import Period
 from hive.wire.clock import hlc_wall_ms
@@ -36,6 +38,10 @@ from hive.wire.clock import hlc_wall_ms
 SEGMENT_TERMS: Final = 1 << 20
 """So many terms are sealed into one segment of postings, after which only the postings are kept."""
 BLOCK_ROWS: Final = 1 << 16
+ROW_BYTES: Final = 96
+"""The columns of one row, with their room to grow."""
+POSTING_BYTES: Final = 11
+"""The most that one term of a row takes: if no other row has it, also its entry among the terms."""
 
 Name = TypeVar("Name", str, bytes)
 
@@ -72,7 +78,10 @@ class Sketch:
 
     is_complete = False
 
-    def __init__(self, dimensions: int) -> None:
+    def __init__(self, dimensions: int, shares: IndexShares) -> None:
+        """It reports its memory to `shares`, so that ingress can hold partners back."""
+        self._shares = shares
+        shares.org_bytes = Counter()
         self.last_row = 0
         """Every searchable row up to this one has been added."""
         self.count = 0
@@ -88,6 +97,8 @@ class Sketch:
         self.created = np.zeros(0, dtype=np.int64)
         self.lengths = np.zeros(0, dtype=np.int32)
         self._total_length = 0
+        self.sizes = np.zeros(0, dtype=np.uint32)
+        """The estimated bytes of each row."""
         self.fingerprints = np.zeros(0, dtype=np.uint32)
         self.id_prefixes = np.zeros(0, dtype=np.uint32)
         self.is_unembedded = np.zeros(0, dtype=np.bool_)
@@ -122,9 +133,14 @@ class Sketch:
             slots = np.unique(self.slots_of(row_ids))
             self._total_length -= int(self.lengths[slots].sum())
             self.forgotten_count += int(np.count_nonzero(self.live[slots]))
-            for column in (self.live, self.created, self.lengths, self.fingerprints):
+            self._shares.org_bytes = self._shares.org_bytes - self._bytes_by_org(slots)
+            for column in (self.live, self.created, self.lengths, self.fingerprints, self.sizes):
                 column[slots] = 0
             self._set_signs(slots, np.zeros(self._dimensions, dtype=np.int8))
+
+    def _bytes_by_org(self, slots: Integers | slice) -> Counter[bytes]:
+        sums = np.bincount(self.orgs[slots], self.sizes[slots], len(self.org_numbers))
+        return Counter({org: int(sums[number]) for org, number in self.org_numbers.items()})
 
     def set_vector(self, row_id: int, vector: NDArray[np.int8]) -> None:
         """Replaces the sign bits of a row, if it was added and not forgotten."""
@@ -320,6 +336,9 @@ class Sketch:
         # Of the trailer, only the fingerprint's low half is ever looked up.
         indexed = [a + b[: -4 * (TRAILER_TERMS - 1)] for a, b in zip(labels, words, strict=True)]
         self._index(indexed)
+        row_bytes = ROW_BYTES + self._dimensions * 5 // 16  # 1.5 bits in `signs`, 1 in planes
+        self.sizes[added] = [row_bytes + len(terms) // 4 * POSTING_BYTES for terms in indexed]
+        self._shares.org_bytes = self._shares.org_bytes + self._bytes_by_org(added)
         self._sort_in(added)
         self._add_planes(added)
         self.count = added.stop

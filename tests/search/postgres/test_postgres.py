@@ -11,6 +11,7 @@ from hive.memory.queries.where import compile_where, flatten
 from hive.search.backend import Attributes, Entry, Query
 from hive.search.index import SearchIndex, SearchIndexConfig
 from hive.search.ranking.page import build_page
+from hive.search.storage.shares import IndexShares
 from hive.search.storage.signs import Probe
 from tests.search.helpers import EMBEDDER
 from tests.search.shortlist.test_shortlist import entry
@@ -61,6 +62,22 @@ def test_the_best_word_matches_are_found_whatever_their_age(index, database):
         for is_keyword in (True, False):
             found = rows(each, "valve pump", is_keyword=is_keyword, count=4)
             assert sorted(found[:4]) == [1, 2_102, 2_103, 2_404]
+
+
+def test_the_sketch_reports_each_organisations_memory(database):
+    def opened():
+        shares = IndexShares()
+        return postgres_index.PostgresIndex(database, EMBEDDER, SearchIndexConfig(), shares), shares
+
+    index, shares = opened()
+    fill(index, [("a pump", {}), *[(f"valve {n} leaks", {"org": b"bell"}) for n in range(20)]])
+    assert rows(index, "pump")
+    assert 0 < 10 * shares.org_bytes[b"acme"] < shares.org_bytes[b"bell"]
+    restarted, reloaded = opened()
+    restarted.grow_graphs(1)
+    assert reloaded.org_bytes == shares.org_bytes
+    index.forget(list(range(2, 22)))
+    assert list(shares.org_bytes) == [b"acme"]
 
 
 def test_rows_that_postgres_rejects_do_not_crowd_out_the_answer(index, monkeypatch):

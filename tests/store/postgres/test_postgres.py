@@ -419,3 +419,15 @@ def test_hits_from_postgres_carry_their_evidence(home):
             assert [x["event"] for x in heard] == ["memory", "memory", "dispute", "retraction"]
 
     run(main)
+
+
+def test_the_sketch_counts_towards_the_share_of_the_search_index(home):
+    async def main():
+        async with living(home) as node:
+            await remember(node, "The pump leaks")
+            assert await found(node, "pump")
+            usage = node.node.storage.space.measure().index
+            assert usage.org_bytes[node.node.own.org] > 0
+            assert usage.row == node.node.indexer.followed_row > 0
+
+    run(main)

@@ -82,6 +82,8 @@ def _failure_finding(code: Code, cause: str, error: HiveError, folder: Path) -> 
 
 
 def _size_findings(node: Node) -> list[Finding]:
+    if not node.indexer.is_local:  # with search in Postgres, the limit only holds partners back
+        return []
     size_mib = node.indexer.size_bytes / MIB
     limit_mib = node.settings.search_limit_mib
     remedy = "Raise `search_memory_mib_max` in config.toml and restart the node."

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from hive.search.embedders.static import Embedder
     from hive.search.index import SearchIndexConfig
     from hive.search.postgres.index import PostgresIndex
+    from hive.search.storage.shares import IndexShares
 
 BACKEND: Final = "postgres"
 POLL_S: Final = 1
@@ -119,12 +120,14 @@ class PostgresFollower(StoreFollower):
         """Whether the connected server is known to have applied the last erasure pass."""
         return self._checked_at == self.database.loss_count and not self._store.meta(STALE_META)
 
-    def open_index(self, embedder: Embedder, config: SearchIndexConfig) -> SearchBackend:
+    def open_index(
+        self, embedder: Embedder, config: SearchIndexConfig, shares: IndexShares
+    ) -> SearchBackend:
         """Opens the search backend, or reopens it and keeps its in-memory data. Blocks."""
         from hive.search.postgres.index import PostgresIndex
 
         if self._index is None:
-            self._index = PostgresIndex(self.database, embedder, config)
+            self._index = PostgresIndex(self.database, embedder, config, shares)
         else:
             self._index.reopen()
         if not is_made_from(self._index, self._store) or self._has_lost_entries(self._index):
