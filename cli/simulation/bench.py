@@ -24,7 +24,7 @@ BENCHES: Final[dict[str, str]] = {
     "aggregate": "Measure private aggregates over 10^5 memories, beside one governance commit.",
     "audit": "Measure what the read log adds to a recall, with one client and with many.",
     "claims": "Measure contended claims beside quorum writes, and the loss of their orderer.",
-    "compare": "Run the main speed benchmarks beside a baseline and peers, and print one table.",
+    "compare": "Measure everyday calls beside mem0, chromadb and LanceDB, and the speed of nodes.",
     "context": "Measure how much neighbouring memories improve recall.",
     "custody": "Measure writes with keys in a SoftHSM token beside key files.",
     "durability": "Measure quorum writes beside local ones, and the loss of a region.",
@@ -128,13 +128,18 @@ _TEXTS: Final = click.Option(
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="Measure a large shared namespace, with one memory for each line of this file.",
 )
+_FILLER: Final = click.Option(
+    ["--filler"],
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Fill the store up with the lines of this file, one memory each.",
+)
 OPTIONS: Final = {
     "latency": [_TEXTS, _KEEP],
     "fleet": [_KEEP],
     "postgres": [_BASELINE, _KEEP],
     "quality": list(_QUESTION_SETS.values()),
     "agents": [_BASELINE],
-    "compare": [_BASELINE, _HYPERCORE, _QUESTION_SETS["--locomo"], _TEXTS, _KEEP],
+    "compare": [_BASELINE, _HYPERCORE, _QUESTION_SETS["--locomo"], _FILLER, _TEXTS, _KEEP],
     "flood": [_BASELINE],
     "graph": [_BASELINE],
     "mcp": [_BASELINE],

@@ -249,10 +249,11 @@ def _normalised_one(total: NDArray[np.int64]) -> NDArray[np.int8]:
 @functools.cache
 def _installed_model() -> tuple[NDArray[np.int8], dict[str, int]]:
     """One copy for all embedders of a process."""
-    return _read_model(_installed_directory())
+    return _read_model(installed_directory())
 
 
-def _installed_directory() -> Path:
+def installed_directory() -> Path:
+    """The folder of the `wordllama` package, which has the model's files."""
     # `find_spec` of a top-level name does not import the package
     spec = importlib.util.find_spec("wordllama")
     if spec is None or spec.origin is None:

@@ -22,14 +22,8 @@ from hive.testbed.federation import COMMONS
 from hive.wire.randomness import Stream
 
 from ..fixtures.program import cpu_s, heap_bytes, programs
-from ..fixtures.search_peers import (
-    CUSTOMER_COUNT,
-    LANCEDB_CUSTOMERS,
-    TAG_COUNT,
-    SearchPeer,
-    search_peer,
-)
-from ..fixtures.shared_store import BATCH_COUNT, SharedStore, repeating
+from ..fixtures.search_peers import LANCEDB_CUSTOMERS, SearchPeer, search_peer
+from ..fixtures.shared_store import BATCH_COUNT, CUSTOMER_COUNT, TAG_COUNT, SharedStore, repeating
 
 TURN_COUNT: Final = 20
 """Calls that one system answers before the next has its turn."""
@@ -176,8 +170,11 @@ def measure_large(
         callers = {name: _node_calls(store, chosen[name]) for name, store in stores.items()}
         if peer := stack.enter_context(search_peer(LANCEDB_CUSTOMERS, str(folder / "lancedb"))):
             callers["lancedb"] = _lancedb_calls(peer, texts[:count], questions)
-            overlaps = [peer.exact_overlap(text) for text, _ in questions[:TURN_COUNT]]
-            systems["lancedb"] = {"memories_count": peer.count(), "exact_overlap": fmean(overlaps)}
+            overlaps = [peer.call("exact_overlap", text) for text, _ in questions[:TURN_COUNT]]
+            systems["lancedb"] = {
+                "memories_count": peer.call("count"),
+                "exact_overlap": fmean(overlaps),
+            }
         with ExitStack() as writing:
             for store in () if calls_only else stores.values():
                 writing.enter_context(_writing_partner(store))
@@ -311,13 +308,18 @@ def _lancedb_calls(
     """Completes the table, and asks every question once, so that its indexes are loaded."""
 
     def turn(name: str, asked: Sequence[Question]) -> Cost:
-        answers = [peer.query(text, RECALLS[name](customer).sql) for text, customer in asked]
+        answers = [
+            peer.call_each("recall", [(text, RECALLS[name](customer).sql)])
+            for text, customer in asked
+        ]
         times_ms = [answer.wall_ms for answer in answers]
         return Cost(times_ms, sum(answer.cpu_ms for answer in answers))
 
-    for first in range(peer.count(), len(texts), BATCH_COUNT):
-        peer.add(texts[first : first + BATCH_COUNT])
-    peer.update_indexes()
+    for numbers in batched(range(peer.call("count"), len(texts)), BATCH_COUNT):
+        customers = [number % CUSTOMER_COUNT for number in numbers]
+        tags = [f"t{number % TAG_COUNT}" for number in numbers]
+        peer.call("add", [texts[number] for number in numbers], customers, tags)
+    peer.call("update_indexes")
     turn("recall", questions)
     return {name: partial(turn, name) for name in RECALLS}
 

@@ -1,8 +1,8 @@
 """Recall latency and memory of a whole node, measured through the client, beside chromadb.
 
 chromadb runs embedded in the interpreter that `HIVE_BENCH_CHROMADB_PYTHON` names, with the same
-texts and precomputed vectors. Its time therefore includes neither a socket nor embedding. The two
-take turns, so that both see the same machine load.
+texts and embedding model. Its time therefore includes no socket. The two take turns, so that both
+see the same machine load.
 
 Recall is also measured straight after a write, and so is the node's resident memory. The run ends
 with one subject search that has 100 matches, while another client keeps calling `get`.
@@ -48,7 +48,7 @@ from hive.node.home import initialise
 
 from ..fixtures.homes import running
 from ..fixtures.program import cpu_s, resident_bytes
-from ..fixtures.search_peers import CHROMADB, CHROMADB_PYTHON, search_peer
+from ..fixtures.search_peers import CHROMADB, search_peer
 from .large_store import LargeStoreReport, measure_large
 from .recall import Latency, memories
 
@@ -110,7 +110,7 @@ class LatencyReport:
     def text(self) -> str:
         """The report as a table."""
         rows = {"hive": self.recall, "after a write": self.after_write, "chromadb": self.chromadb}
-        ratio = f"{self.ratio:8.2f}" if self.ratio else f"not measured: set {CHROMADB_PYTHON}"
+        ratio = f"{self.ratio:8.2f}" if self.ratio else f"not measured: set {CHROMADB.variable}"
         return "\n".join(
             [
                 f"{self.memories_count:,} memories, p50 / p95 (target {P95_GOAL_MS} ms)",
@@ -157,13 +157,15 @@ def _measure_private(memories_count: int, queries_count: int) -> LatencyReport:
                 batch = texts[first : first + BATCH_COUNT]
                 hive.remember_many([numbered_item(*each) for each in enumerate(batch, first)])
                 if chromadb:
-                    chromadb.add(batch)
+                    chromadb.call("load", batch, ["bench"] * len(batch))
             hive.recall(queries[0])
             used_s = 0.0
             for first in range(0, queries_count, TURN_COUNT):
                 turn = queries[first : first + TURN_COUNT]
                 if chromadb:
-                    baseline += [chromadb.query(query).wall_ms for query in turn]
+                    baseline += [
+                        chromadb.call_each("recall", [(query, None)]).wall_ms for query in turn
+                    ]
                 used_s -= cpu_s(pid)
                 plain += [_recall_ms(hive, query) for query in turn]
                 used_s += cpu_s(pid)

@@ -1,203 +1,189 @@
-"""Recall time and quality of hive and other search systems. `hive bench compare` has the method."""
+"""The everyday calls of hive and of other memory stores. `hive bench compare` has the method."""
 
 from __future__ import annotations
 
 import tempfile
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field
 from pathlib import Path
-from statistics import fmean, median
-from typing import Final, TypeAlias
+from statistics import fmean
+from typing import Any, Final
 
-from hive.batches import batched
-from hive.client.client import Client, connect
-from hive.errors import ConfigError
-from hive.node.home import initialise
+from hive.errors import StateError
 
-from ..fixtures.homes import running
-from ..fixtures.program import cpu_s
-from ..fixtures.search_peers import CHROMADB, LANCEDB, LANCEDB_HNSW, Answer, SearchPeer, search_peer
-from .latency import BATCH_COUNT, numbered_item
-from .question_sets import Collection, Question, Text, read_locomo
-from .recall import memories
+from ..fixtures.compared_systems import Calls, System, start_hive, start_peers
+from ..fixtures.peers.store import PAGE_COUNT
+from .workload import WARM_UP_COUNT, Workload
 
-TURN_COUNT: Final = 20
-"""Queries in one system's turn. LanceDB advises `optimize` after this many writes."""
-WRITE_COUNT_MAX: Final = 100
-HIT_COUNT: Final = 10
-
-
-@dataclass(frozen=True, slots=True)
-class Timing:
-    """The median elapsed time and the mean CPU time of a recall."""
-
-    p50_ms: float
-    cpu_ms: float
+PAGES_COUNT_MAX: Final = 50
+ROWS: Final = {
+    "load": "a memory of a bulk load",
+    "recall": "a recall",
+    "user_recall": "a recall for one user",
+    "get": "a read by id",
+    "page": f"a page of {PAGE_COUNT}",
+    "write": "a write",
+    "update": "an update",
+    "delete": "a delete",
+}
+ANSWERED_ROWS: Final = {
+    "recall": "questions answered",
+    "user_recall": "questions answered for one user",
+}
 
 
 @dataclass(frozen=True, slots=True)
 class SystemResult:
-    """One system's figures."""
+    """One column."""
 
     name: str
-    plain: Timing
-    after_write: Timing
-    locomo_any_at_10: float | None
-    """The share of LoCoMo's questions with an answer among the hits; None without the data set."""
-
-    def text(self) -> str:
-        timings = (self.plain, self.after_write)
-        cells = "".join(f"{timing.p50_ms:10.1f}{timing.cpu_ms:10.1f}" for timing in timings)
-        score = "-" if self.locomo_any_at_10 is None else f"{self.locomo_any_at_10:.1%}"
-        return f"{self.name:42}{cells}{score:>10}"
+    version: str
+    cpu_ms: dict[str, float] = field(default_factory=dict)
+    """For one call, by the keys of `ROWS`."""
+    answered: dict[str, float] = field(default_factory=dict)
+    """The share of the questions with an answer among the hits, by the keys of `ANSWERED_ROWS`."""
 
 
 @dataclass(frozen=True, slots=True)
-class SearchComparison:
-    """The figures of all systems, on the same texts and questions."""
+class Comparison:
+    """The figures of all systems, for the same texts and calls."""
 
     memories_count: int
     question_count: int
+    texts: str
+    """Where the texts and questions come from."""
     systems: list[SystemResult]
+    missing: dict[str, str]
+    """The reason for each peer that did not take part."""
 
     def lines(self) -> list[str]:
-        size = f"{self.memories_count:,} memories, {self.question_count:,} questions"
-        columns = ("p50 ms", "CPU ms", "p50 ms", "CPU ms", "any@10")
+        title = f"CPU ms among {self.memories_count:,} memories"
+        rows = {title: [system.name for system in self.systems]}
+        for key, label in ROWS.items():
+            rows[label] = [_cell(system.cpu_ms, key, ".2f") for system in self.systems]
+        for key, label in ANSWERED_ROWS.items():
+            rows[label] = [_cell(system.answered, key, ".1%") for system in self.systems]
+        widths = [max(len(system.name), 7) + 2 for system in self.systems]
+        versions = dict.fromkeys(system.version for system in self.systems)
         return [
-            f"{'':42}{'recall':>20}{'after a write':>20}{'LoCoMo':>10}",
-            f"{size:42}" + "".join(f"{column:>10}" for column in columns),
-            *(system.text() for system in self.systems),
+            *(
+                f"{label:34}" + "".join(map(str.rjust, cells, widths))
+                for label, cells in rows.items()
+            ),
+            "",
+            f"{self.question_count:,} questions about {self.texts}. {', '.join(versions)}.",
+            *(f"Not measured: {name}: {reason}." for name, reason in self.missing.items()),
         ]
 
 
-class _Hive:
-    """A node process. A query's CPU time is that of the client and the node together."""
-
-    def __init__(self, client: Client, pid: int) -> None:
-        self._client = client
-        self._pid = pid
-        self._numbers: dict[str, int] = {}
-
-    def add(self, texts: Sequence[Text]) -> None:
-        items = [
-            {"text": text.text, "source": text.source, "created_at_ms": text.created_at_ms}
-            for text in texts
-        ]
-        for id in self._client.remember_many(items):
-            self._numbers[id] = len(self._numbers)
-
-    def update_indexes(self) -> None:
-        self._client.recall("a recall waits for the index")
-
-    def query(self, text: str) -> Answer:
-        used_s = self._cpu_s()
-        started = time.perf_counter()
-        hits = self._client.recall(text, count=HIT_COUNT)["hits"]
-        wall_ms = 1_000 * (time.perf_counter() - started)
-        cpu_ms = 1_000 * (self._cpu_s() - used_s)
-        return Answer(wall_ms, cpu_ms, [self._numbers[hit["id"]] for hit in hits])
-
-    def _cpu_s(self) -> float:
-        return time.process_time() + cpu_s(self._pid)
+def _cell(figures: Mapping[str, float], key: str, spec: str) -> str:
+    return format(figures[key], spec) if key in figures else "-"
 
 
-_System: TypeAlias = _Hive | SearchPeer
-
-
-def compare_search(memories_count: int, call_count: int, locomo: Path | None) -> SearchComparison:
-    """Asks all of LoCoMo's questions, or else `call_count` generated ones."""
-    conversations = pooled(read_locomo(locomo) if locomo else [])
-    turn_count = len(conversations.texts)
-    if turn_count > memories_count:
-        raise ConfigError(
-            f"{locomo} has {turn_count:,} turns, which is more than {memories_count:,} memories",
-            hint=f"use --set memories_count={turn_count} or more",
-        )
-    write_count = min(call_count, WRITE_COUNT_MAX)
-    filler, queries = memories(memories_count - turn_count + write_count, call_count)
-    texts = conversations.texts + [Text(**numbered_item(*pair)) for pair in enumerate(filler)]
-    queries = [question.text for question in conversations.questions] or queries
-    spaced = [queries[number * len(queries) // write_count] for number in range(write_count)]
+def compare_calls(workload: Workload) -> Comparison:
+    """Fills one row at a time, so that its figures come from about the same minute."""
     with ExitStack() as stack:
-        systems = _start(stack)
-        _fill(systems, texts[:memories_count], warm_up=filler[:TURN_COUNT])
-        plain = _in_turns(systems, queries)
-        after_write = _in_turns(systems, spaced, writes=texts[memories_count:])
-    results = [
-        SystemResult(
-            name,
-            _timing(plain[name]),
-            _timing(after_write[name]),
-            _score(conversations.questions, plain[name]) if locomo else None,
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
+        peers, missing = start_peers(stack, folder, len(workload.texts))
+        columns = [Column(system, workload) for system in start_hive(stack, folder) + peers]
+        for step in Column.STEPS:
+            for column in columns:
+                step(column)
+    results = [column.result for column in columns]
+    question_count = len(workload.questions)
+    return Comparison(len(workload.texts), question_count, workload.origin, results, missing)
+
+
+class Column:
+    """Measures one system. A wrong result raises `StateError`, so that it never counts as fast."""
+
+    def __init__(self, system: System, workload: Workload) -> None:
+        self._system = system
+        self._workload = workload
+        self._ids: list[str] = []
+        self.result = SystemResult(system.name, system.version)
+
+    def load(self) -> None:
+        system = self._system
+        texts = self._workload.texts
+        users = self._workload.users
+        count = min(len(texts), system.load_count_max or len(texts))
+        filled = []
+        if count < len(texts):
+            [filled] = system.call_each("fill", [(texts[count:], users[count:])])
+        system.wait_until_idle()
+        [loaded], cpu_ms = system.timed("load", [(texts[:count], users[:count])], changes=True)
+        self._ids = loaded + filled
+        self._require(len(set(self._ids)) == len(texts), "load")
+        if system.has_bulk_load:
+            self.result.cpu_ms["load"] = cpu_ms / count
+
+    def recall(self) -> None:
+        self._ask("recall", [None] * len(self._workload.users))
+
+    def recall_for_user(self) -> None:
+        self._ask("user_recall", self._workload.users)
+
+    def get(self) -> None:
+        numbers = self._workload.read
+        found = self._time("get", "get", [(self._ids[number],) for number in numbers])
+        self._require(found == [self._workload.texts[number] for number in numbers], "get")
+
+    def page(self) -> None:
+        count = min(PAGES_COUNT_MAX, len(self._ids) // PAGE_COUNT)
+        counts = self._time("page", "next_page", [()] * count, warm_up_count=1)
+        self._require(counts == [PAGE_COUNT] * count, "page")
+
+    def write(self) -> None:
+        texts = self._workload.written
+        users = [self._workload.users[number] for number in self._workload.read]
+        ids = self._time("write", "write", list(zip(texts, users, strict=True)), changes=True)
+        self._require_texts(ids, texts, "write")
+
+    def update(self) -> None:
+        ids = [self._ids[number] for number in self._workload.updated]
+        texts = self._workload.replacements
+        self._time("update", "update", list(zip(ids, texts, strict=True)), changes=True)
+        self._require_texts(ids, texts, "update")
+
+    def delete(self) -> None:
+        ids = [self._ids[number] for number in self._workload.deleted]
+        self._time("delete", "delete", [(id,) for id in ids], changes=True)
+        self._require_texts(ids, [None] * len(ids), "delete")
+
+    STEPS: Final = (load, recall, recall_for_user, get, page, write, update, delete)
+
+    def _ask(self, row: str, users: Sequence[str | None]) -> None:
+        """`users` has the filter for a question about each memory."""
+        questions = self._workload.questions
+        warm_up = [(text, users[0]) for text in self._workload.written[:WARM_UP_COUNT]]
+        calls = [(question.text, users[min(question.answers)]) for question in questions]
+        found = self._time(row, "recall", warm_up + calls)[WARM_UP_COUNT:]
+        self.result.answered[row] = fmean(
+            any(self._ids[answer] in hits for answer in question.answers)
+            for question, hits in zip(questions, found, strict=True)
         )
-        for name in systems
-    ]
-    return SearchComparison(memories_count, len(queries), results)
 
+    def _time(
+        self,
+        row: str,
+        method: str,
+        calls: Calls,
+        *,
+        changes: bool = False,
+        warm_up_count: int = WARM_UP_COUNT,
+    ) -> list[Any]:
+        """Returns the results of all calls, but does not time the first few."""
+        warm_up = self._system.call_each(method, calls[:warm_up_count])
+        self._system.wait_until_idle()
+        results, cpu_ms = self._system.timed(method, calls[warm_up_count:], changes=changes)
+        self.result.cpu_ms[row] = cpu_ms / len(results)
+        return warm_up + results
 
-def pooled(conversations: Sequence[Collection]) -> Collection:
-    """All conversations in one collection. Each keeps sources of its own."""
-    texts: list[Text] = []
-    questions: list[Question] = []
-    for number, conversation in enumerate(conversations):
-        for question in conversation.questions:
-            answers = frozenset(len(texts) + answer for answer in question.answers)
-            questions.append(replace(question, answers=answers))
-        texts += [replace(turn, source=f"c{number}-{turn.source}") for turn in conversation.texts]
-    return Collection(texts, questions)
+    def _require_texts(self, ids: Sequence[str], texts: Sequence[str | None], row: str) -> None:
+        self._require(self._system.call_each("get", [(id,) for id in ids]) == texts, row)
 
-
-def _start(stack: ExitStack) -> dict[str, _System]:
-    folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
-    home = folder / "home"
-    initialise(home, listen="127.0.0.1:0")
-    pid = stack.enter_context(running(home))
-    systems: dict[str, _System] = {"hive": _Hive(stack.enter_context(connect(home)), pid)}
-    for number, setup in enumerate((LANCEDB, LANCEDB_HNSW, CHROMADB)):
-        if peer := stack.enter_context(search_peer(setup, str(folder / f"peer-{number}"))):
-            systems[setup.name] = peer
-    return systems
-
-
-def _add(system: _System, texts: Sequence[Text]) -> None:
-    if isinstance(system, _Hive):
-        system.add(texts)
-    else:
-        system.add([text.text for text in texts])
-
-
-def _fill(systems: Mapping[str, _System], texts: Sequence[Text], warm_up: Sequence[str]) -> None:
-    for batch in batched(texts, BATCH_COUNT):
-        for system in systems.values():
-            _add(system, batch)
-    for system in systems.values():
-        system.update_indexes()
-    _in_turns(systems, warm_up)
-
-
-def _in_turns(
-    systems: Mapping[str, _System], queries: Sequence[str], writes: Sequence[Text] = ()
-) -> dict[str, list[Answer]]:
-    """Each system's answers. With `writes`, one precedes each query, and is not timed."""
-    answers: dict[str, list[Answer]] = {name: [] for name in systems}
-    for first in range(0, len(queries), TURN_COUNT):
-        for name, system in systems.items():
-            if writes and first:
-                system.update_indexes()
-            for number, query in enumerate(queries[first : first + TURN_COUNT], first):
-                if writes:
-                    _add(system, [writes[number]])
-                answers[name].append(system.query(query))
-    return answers
-
-
-def _timing(answers: Sequence[Answer]) -> Timing:
-    p50_ms = median(answer.wall_ms for answer in answers)
-    return Timing(p50_ms, fmean(answer.cpu_ms for answer in answers))
-
-
-def _score(questions: Sequence[Question], answers: Sequence[Answer]) -> float:
-    pairs = zip(questions, answers, strict=True)
-    return fmean(not question.answers.isdisjoint(answer.numbers) for question, answer in pairs)
+    def _require(self, is_right: bool, row: str) -> None:
+        if not is_right:
+            raise StateError(f"{self._system.name} gave a wrong result for {ROWS[row]}")

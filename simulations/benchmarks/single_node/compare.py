@@ -1,17 +1,35 @@
-"""The headline speed figures in one table, beside a baseline program and the installed peers.
+"""The everyday calls of hive, mem0, chromadb and LanceDB, and then the speed of hive's nodes.
 
-Each program serves the same memories from a node of its own, with default settings. The programs
-take turns, so that a change in the machine's speed affects them alike.
+The first table has the CPU time of eight calls, and the share of questions that each system answers
+in its first ten hits. `calls_only=1` prints only this table. All systems get the same texts, users,
+calls and embedding model. docs/internals/benchmarks.md has each system's set-up.
+
+The peers are optional, and the report names those that are missing. In another virtual environment,
+run `pip install "mem0ai[nlp]==2.2.1" fastembed "psycopg[binary,pool]" chromadb==1.5.9
+lancedb==0.42.1` and `python -m spacy download en_core_web_sm`. Set `HIVE_BENCH_MEM0_PYTHON`,
+`HIVE_BENCH_CHROMADB_PYTHON` and `HIVE_BENCH_LANCEDB_PYTHON` to its interpreter. mem0 runs on local
+Qdrant up to 20,000 memories, and also on Postgres if the `pg_config` of one with pgvector is on
+PATH. The benchmark turns the peers' telemetry off.
+
+`--locomo` gives the texts and questions, with one user for each conversation. Without it, the first
+sentence of a Python docstring asks for the rest; hive was tuned on those. The lines of `--filler`,
+or else sentences of docstrings, fill the store up to `memories_count`. `call_count` questions are
+asked, and as many calls of each other kind are made. `tests/measurements/realtalk_questions.py`
+makes the files of the published run.
+
+The second table compares hive's nodes with those of `--baseline`. Each program serves the same
+memories from a node of its own, with default settings. The programs take turns, so that a change in
+the machine's speed affects them alike.
 
 Only the goals marked "required" decide the exit status, and most of them need `--baseline`. A
 "target" is reported as "not reached" instead of "MISSED".
 
-Calls: each node has 6,000 memories, which are pairs of docstring sentences without links or marks.
+Calls: each node has `memories_count` pairs of docstring sentences, without links or marks.
 On a node with links, a recall also takes a thread switch and the look-ups of its evidence.
 Questions are drawn at random and no answer is cached, but hits recur, and a node keeps 12 MiB of
-recently recalled memories decoded. The recalls run in the order client, MCP, HTTP, so only the
-first start with an empty cache. The HTTP figure is for 32 agents that call at once, with one write
-to four recalls, and includes indexing the writes.
+recently recalled memories decoded. The recalls through MCP run first, so only they start with an
+empty cache. The HTTP figure is for 32 agents that call at once, with one write to four recalls, and
+includes indexing the writes.
 
 Writes: clients write over HTTP to one of two nodes of an organisation, with governance on. One
 client uses `local`, one `quorum:2`, and then 32 make each new agent's first `quorum:2` write. CPU
@@ -29,28 +47,15 @@ asked for it after the CPU time is read. Each program has `round_count` runs, an
 medians. The goals are relative to release 0.10 and to the floor. `memories_count=0` measures only
 this part, which needs no stored memories.
 
-The peers are optional. For chromadb, install version 1.5.9 in a virtual environment and set
-`HIVE_BENCH_CHROMADB_PYTHON` to its interpreter. For `--hypercore hypercore`, run `npm install
---prefix hypercore hypercore@11.39.5` with Node 22 or newer. The help of `hive bench latency` and
-`hive bench replication` says how each peer is measured.
+For `--hypercore hypercore`, run `npm install --prefix hypercore hypercore@11.39.5` with Node 22 or
+newer. The help of `hive bench replication` says how it is measured.
 
-For LanceDB, install version 0.42.1 likewise and set `HIVE_BENCH_LANCEDB_PYTHON`. That or `--locomo`
-adds a table of recall in each installed system, with the same texts, questions and embedding model.
-Up to 100 more recalls each follow a write, which is not timed. With `--locomo`, one store has all
-conversations and is filled up to `memories_count`. The timed answers are then scored too. Only hive
-uses a turn's date and position, and only its time includes a socket.
-
-LanceDB runs its hybrid search with a full-text index. Its manual calls a vector index unnecessary
-up to about 100,000 rows unless latency matters, so it runs both without one and with IVF_HNSW_SQ.
-As advised, `optimize` follows every 20 writes; it is not timed. LanceDB's time includes embedding
-the question. chromadb gets ready vectors and searches no keywords.
-
-With `--texts`, the table is instead that of `hive bench latency --texts`, with a column for the
+With `--texts`, the only table is that of `hive bench latency --texts`, with a column for the
 baseline. The programs take turns, and the goals are relative to release 0.11 at a million
 memories.
 An "agreement" is the share of the prompts for which `context` chose the same memories in both.
 It has no goal, because releases before 0.11 chose by another rule.
-`calls_only=1` leaves out the restarts, the routine jobs and the bulk write. The partner then stops
+`calls_only=1` then leaves out the restarts, the routine jobs and the bulk write. The partner stops
 after writing its twentieth, so nobody writes during the calls, and filling takes half as long.
 """
 
@@ -73,12 +78,12 @@ from ..federation import replication, write_cost
 from ..federation.steady_writes import SteadyRun, measure_steady
 from ..fixtures.mcp_host import handshake_s
 from ..fixtures.program import init_home, programs
-from ..fixtures.search_peers import CHROMADB, LANCEDB, SearchPeer, search_peer
 from ..fixtures.serving import Sample, ServingNode
 from ..search.large_store import LargeStoreReport, measure_large
 from ..search.latency import BATCH_COUNT, numbered_item
 from ..search.recall import memories
-from ..search.side_by_side import SearchComparison, compare_search
+from ..search.side_by_side import Comparison, compare_calls
+from ..search.workload import make_workload
 from . import mcp, startup
 
 TURN_COUNT: Final = 25
@@ -88,7 +93,6 @@ HTTP_CALLS_PER_CLIENT: Final = 10
 MCP_RECALL_GOAL: Final = 0.75
 HTTP_CPU_GOAL: Final = 0.75
 HTTP_CALLS_GOAL: Final = 300
-CHROMADB_GOAL: Final = 1.5
 MCP_WRITE_GOAL: Final = 0.5
 WRITER_GOAL: Final = 0.75
 RECEIVER_GOAL: Final = 0.65
@@ -99,7 +103,6 @@ Figures = Mapping[str, float]
 """By program or peer."""
 Call = Callable[[ServingNode, str], object]
 CALLS: Final[dict[str, Call]] = {
-    "client recall": lambda node, text: node.client.recall(text),
     "MCP recall": lambda node, text: node.host.call("recall", context=text),
     "MCP write": lambda node, text: node.host.call("store", content=text),
 }
@@ -151,7 +154,8 @@ class CompareReport:
     """The result of `hive bench compare`."""
 
     rows: Sequence[Row]
-    search: SearchComparison | None = None
+    search: Comparison | None = None
+    """The table of everyday calls."""
     steady_runs: Sequence[SteadyRun] = ()
 
     @property
@@ -167,7 +171,14 @@ class CompareReport:
         return {"rows": rows, "search": search, "steady_runs": runs, "goal_met": self.goal_met}
 
     def text(self) -> str:
-        """The table, and which of its goals decide the exit status."""
+        """The tables that were measured."""
+        tables = [self.search.lines()] if self.search else []
+        if self.rows:
+            tables.append(self._row_lines())
+        return "\n\n".join(map("\n".join, tables))
+
+    def _row_lines(self) -> list[str]:
+        """The nodes' table, and which of its goals decide the exit status."""
         header = "".join(f"{name:>10}" for name in ("hive", "baseline", "peer", "ratio"))
         required = [row for row in self.rows if row.is_required]
         checked = [row.name for row in required if row.is_met is not None]
@@ -180,13 +191,11 @@ class CompareReport:
         lines = [f"{'':42}{header}  goal", *(row.text() for row in self.rows), "", *notes]
         if self.steady_runs:
             lines += ["", "Runs of steady writes:", *(run.text() for run in self.steady_runs)]
-        if self.search:
-            lines += ["", *self.search.lines()]
-        return "\n".join(lines)
+        return lines
 
 
 def measure(
-    memories_count: int = 6_000,
+    memories_count: int = 10_000,
     call_count: int = 300,
     client_count: int = 32,
     round_count: int = 3,
@@ -195,30 +204,40 @@ def measure(
     baseline: Path | None = None,
     hypercore: Path | None = None,
     locomo: Path | None = None,
+    filler: Path | None = None,
     texts: Path | None = None,
     keep: Path | None = None,
 ) -> CompareReport | LargeStoreReport:
-    """`call_count` is per interface. chromadb takes part as in `hive bench latency`."""
-    if not memories_count and (hypercore or locomo or texts or keep):
+    """`call_count` is for each kind of call and each interface."""
+    if not memories_count and (calls_only or hypercore or locomo or filler or texts or keep):
         raise ConfigError(
             "memories_count=0 measures only steady writes",
-            hint="raise it, or omit --hypercore, --locomo, --texts and --keep",
+            hint="raise it, or omit calls_only and every option but --baseline",
         )
     if texts or keep:
-        if hypercore or locomo:
+        if hypercore or locomo or filler:
             raise ConfigError(
-                "--texts and --keep exclude --hypercore and --locomo", hint="make two runs"
+                "--texts and --keep exclude --hypercore, --locomo and --filler",
+                hint="make two runs",
             )
         return measure_large(
             texts, memories_count, call_count, keep, baseline, calls_only=bool(calls_only)
         )
+    if calls_only:
+        if baseline or hypercore:
+            raise ConfigError(
+                "calls_only=1 leaves out the table of --baseline and --hypercore",
+                hint="omit either the setting or those options",
+            )
+        workload = make_workload(memories_count, call_count, locomo, filler)
+        return CompareReport([], compare_calls(workload))
     compared = programs(baseline)
-    runs = measure_steady(compared, call_count, round_count)
     if not memories_count:
+        runs = measure_steady(compared, call_count, round_count)
         return CompareReport(steady_rows(runs), steady_runs=runs)
-    search = None
-    if locomo or LANCEDB.python:
-        search = compare_search(memories_count, call_count, locomo)
+    workload = make_workload(memories_count, call_count, locomo, filler)
+    runs = measure_steady(compared, call_count, round_count)
+    search = compare_calls(workload)
     costs = replication.measure_pair(
         call_count, max(1, call_count // 20), 2, None, baseline=baseline, hypercore=hypercore
     ).costs
@@ -277,34 +296,24 @@ def _node_rows(
     round_count: int,
 ) -> list[Row]:
     http_count = client_count * HTTP_CALLS_PER_CLIENT
-    extra_count = 2 * call_count + (1 + round_count) * http_count
+    extra_count = call_count + (1 + round_count) * http_count
     texts, asked = memories(memories_count + extra_count, extra_count)
     unwritten, queries = iter(texts[memories_count:]), iter(asked)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
-        chromadb = stack.enter_context(search_peer(CHROMADB, str(folder / "chroma")))
         nodes = {}
         for name, program in compared.items():
             init_home(program, folder / name, "--listen", "127.0.0.1:0")
             nodes[name] = ServingNode(stack, program, folder / name)
         for first in range(0, memories_count, BATCH_COUNT):
             batch = texts[first : min(first + BATCH_COUNT, memories_count)]
-            if chromadb:
-                chromadb.add(batch)
             for node in nodes.values():
                 node.client.remember_many([numbered_item(*x) for x in enumerate(batch, first)])
         for node in nodes.values():
             node.host.call("recall", context=texts[0])  # waits for the indexes
 
-        client, recall, write = (
-            median_samples(
-                nodes,
-                CALLS[name],
-                list(islice(source, call_count)),
-                chromadb if name == "client recall" else None,
-            )
-            for name, source in zip(CALLS, (queries, queries, unwritten), strict=True)
-        )
+        recall = median_samples(nodes, CALLS["MCP recall"], list(islice(queries, call_count)))
+        write = median_samples(nodes, CALLS["MCP write"], list(islice(unwritten, call_count)))
         http_ms = http_cpu_ms(nodes, client_count, round_count, queries, unwritten)
         rounds = [
             {name: handshake_s(program, folder / name)[0] for name, program in compared.items()}
@@ -319,17 +328,13 @@ def _node_rows(
         Row("HTTP call, CPU ms", http_ms, "baseline", "<=", HTTP_CPU_GOAL, True),
         Row("`hive mcp` handshake, s", handshake, "baseline", "<=", mcp.HANDSHAKE_GOAL, True),
         Row("recall through MCP, CPU ms", recall_cpu, "baseline", "<=", MCP_RECALL_GOAL),
-        Row("recall through the client, p50 ms", _wall(client), "chromadb", "<=", CHROMADB_GOAL),
         Row("HTTP calls per CPU s", http_rates, None, ">=", HTTP_CALLS_GOAL),
         Row("write through MCP, p50 ms", _wall(write), "baseline", "<=", MCP_WRITE_GOAL),
     ]
 
 
 def median_samples(
-    nodes: Mapping[str, ServingNode],
-    call: Call,
-    texts: Sequence[str],
-    chromadb: SearchPeer | None = None,
+    nodes: Mapping[str, ServingNode], call: Call, texts: Sequence[str]
 ) -> dict[str, Sample]:
     """Makes one call for each text to each node, and returns the medians."""
     samples = defaultdict[str, list[Sample]](list)
@@ -337,9 +342,6 @@ def median_samples(
         for name, node in nodes.items():
             samples[name] += [node.timed(call, text) for text in turn]
             node.client.recall(turn[0])  # no indexing is left to disturb the next turn
-        if chromadb:
-            answers = map(chromadb.query, turn)
-            samples["chromadb"] += [Sample(answer.wall_ms, answer.cpu_ms) for answer in answers]
     return {name: Sample(*map(median, zip(*each, strict=True))) for name, each in samples.items()}
 
 

@@ -59,7 +59,7 @@ def test_batch_and_single_give_equal_vectors(texts: list[str]) -> None:
 
 def test_pieces_are_those_of_the_reference_tokenizer() -> None:
     tokenizers = pytest.importorskip("tokenizers")
-    directory = module._installed_directory()
+    directory = module.installed_directory()
     reference = tokenizers.Tokenizer.from_file(str(directory / module.VOCABULARY_FILE))
     vocabulary = module.Vocabulary(module._read_vocabulary(directory / module.VOCABULARY_FILE))
     words = Path(module.__file__).read_text(encoding="utf-8").lower().split()
@@ -80,7 +80,7 @@ class CountingIds(dict[str, int]):
 
 
 def test_a_text_without_spaces_costs_a_few_questions_a_character() -> None:
-    directory = module._installed_directory()
+    directory = module.installed_directory()
     ids = CountingIds(module._read_vocabulary(directory / module.VOCABULARY_FILE))
     text = "nowordinthistextendsanywhereatall" * 300
     module.Vocabulary(ids).pieces(text)
@@ -98,7 +98,7 @@ def test_a_missing_table_is_a_config_error_with_a_hint(tmp_path: Path) -> None:
 
 
 def test_a_changed_table_is_refused(tmp_path: Path) -> None:
-    installed = module._installed_directory()
+    installed = module.installed_directory()
     for name in (module.WEIGHTS_FILE, module.VOCABULARY_FILE):
         (tmp_path / name).parent.mkdir(parents=True)
         shutil.copy(installed / name, tmp_path / name)

@@ -18,3 +18,10 @@ def locomo(tmp_path):
     path = tmp_path / "locomo.json"
     path.write_text(json.dumps(samples))
     return path
+
+
+@pytest.fixture
+def filler(tmp_path):
+    path = tmp_path / "filler.txt"
+    path.write_text("".join(f"Pump {number} was serviced.\n" for number in range(300)))
+    return path

@@ -6,6 +6,7 @@ import pytest
 from hive.errors import ConfigError
 from simulations.benchmarks.federation import steady_writes
 from simulations.benchmarks.federation.steady_writes import SteadyRun
+from simulations.benchmarks.fixtures import compared_systems
 from simulations.benchmarks.fixtures.running_nodes import Usage
 from simulations.benchmarks.fixtures.write_floor import WriteFloor
 from simulations.benchmarks.single_node import compare
@@ -28,9 +29,11 @@ def test_a_wrong_baseline_is_refused_before_a_node_starts(tmp_path, monkeypatch,
 
 @pytest.mark.slow
 @pytest.mark.release
-def test_compare_measures_every_row_and_checks_only_what_it_could_compare():
-    report = compare.measure(memories_count=20, call_count=20, client_count=2, round_count=1)
+def test_compare_measures_every_row_and_checks_only_what_it_could_compare(monkeypatch):
+    monkeypatch.setattr(compared_systems, "HIVE_DELAY_S", 0)
+    report = compare.measure(memories_count=200, call_count=20, client_count=2, round_count=1)
     assert all(row.figures["hive"] > 0 for row in report.rows)
+    assert report.search.systems[0].answered["recall"] > 0.5
     assert [run.program for run in report.steady_runs] == ["hive"]
     assert [row.name for row in report.rows if row.is_met is not None] == [
         "HTTP calls per CPU s",
@@ -57,7 +60,10 @@ def test_without_memories_only_the_medians_of_steady_writes_are_reported(monkeyp
 
 @pytest.mark.parametrize(
     ("settings", "message"),
-    [({"memories_count": 0, "texts": "texts.txt"}, "only steady"), ({"call_count": 9000}, "8,192")],
+    [
+        ({"memories_count": 0, "texts": "texts.txt"}, "only steady"),
+        ({"memories_count": 0, "call_count": 9000}, "8,192"),
+    ],
 )
 def test_steady_writes_that_cannot_be_measured_are_refused(settings, message):
     with pytest.raises(ConfigError, match=message):
