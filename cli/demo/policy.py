@@ -53,7 +53,7 @@ def play(stage: Stage, federation: Federation) -> None:
         try:
             client.remember("Another customer has moved.", namespace=NAMESPACE)
         except Refused as error:
-            stage.good(f"a write at {bell.name} is {error}")
+            stage.good(f"{bell.name} can no longer write there: {error}")
         else:
             raise DemoFailed(f"{bell.name} wrote outside the policy's regions")
     with stage.busy("handing over and erasing"):
