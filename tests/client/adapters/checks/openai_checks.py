@@ -3,9 +3,21 @@
 import asyncio
 import os
 import sys
+from contextlib import suppress
 from random import Random  # noqa: TID251 (seeded)
+from unittest.mock import AsyncMock, MagicMock
 
-from agents import Session, SQLiteSession
+from agents import (
+    Agent,
+    OpenAIResponsesCompactionSession,
+    Runner,
+    Session,
+    SessionSettings,
+    SQLiteSession,
+)
+from agents.extensions.memory.encrypt_session import EncryptedSession
+from agents.testing import ScriptedModel, assistant_message
+from cryptography.fernet import InvalidToken
 from hive_client import Client, TransportError, connect
 from hive_client.adapters.openai_agents import HiveSession
 
@@ -33,7 +45,7 @@ async def main(hive):
         name, *arguments = random.choices(
             [
                 ("add_items", [{"role": "user", "content": text} for text in texts]),
-                ("get_items", random.choice([None, 0, 1, 3])),
+                ("get_items", random.choice([None, 0, 1, 3, -1])),
                 ("pop_item",),
                 ("clear_session",),
             ],
@@ -62,5 +74,72 @@ async def main(hive):
     assert not hive.list(namespace="home/openai.session")["memories"], "no part is left"
 
 
+def turns(count):
+    return [{"role": "user", "content": f"turn {number}"} for number in range(count)]
+
+
+async def check_that_a_wrong_key_pops_nothing(backend):
+    right, wrong = (EncryptedSession("s", backend, encryption_key=key) for key in "ab")
+    await right.add_items(turns(5))
+    with suppress(InvalidToken):
+        await wrong.pop_item()
+    assert await right.pop_item() == turns(5)[-1]
+    assert await right.get_items() == turns(4)
+
+
+async def run_compacting(backend, *, compacts):
+    """The input of the model. The summary of a compaction is one message."""
+    summary = MagicMock(output=[{"role": "assistant", "content": "summary"}], usage=None)
+    client = MagicMock(responses=MagicMock(compact=AsyncMock(return_value=summary)))
+    session = OpenAIResponsesCompactionSession(
+        "s", backend, client=client, should_trigger_compaction=lambda _: compacts
+    )
+    model = ScriptedModel([[assistant_message("Fine.")]])
+    await Runner.run(Agent(name="a", model=model), "And now?", session=session)
+    return model.calls[-1].input
+
+
+async def check_that_a_limit_leaves_no_output_without_its_call(backend):
+    call = {"type": "function_call", "call_id": "c", "name": "gauge", "arguments": "{}"}
+    output = {"type": "function_call_output", "call_id": "c", "output": "3 bar"}
+    await backend.add_items([call, output, {"role": "assistant", "content": "It is 3 bar."}])
+    backend.session_settings = SessionSettings(limit=2)
+    sent = await run_compacting(backend, compacts=False)
+    assert [each["content"] for each in sent] == ["It is 3 bar.", "And now?"]
+
+
+async def check_that_compaction_keeps_what_a_limit_hides(backend):
+    await backend.add_items(turns(5))
+    backend.session_settings = SessionSettings(limit=2)
+    await run_compacting(backend, compacts=True)
+    assert await backend.get_items(-1) == [*turns(3), {"role": "assistant", "content": "summary"}]
+
+
+async def check_that_a_snapshot_replaces_only_an_unchanged_suffix(backend):
+    await backend.add_items(turns(4))
+    stale = await backend._get_compaction_snapshot(2)
+    await backend.add_items(turns(5)[-1:])
+    assert not await stale.replace_suffix(0, [])
+    snapshot = await backend._get_compaction_snapshot(2, prune_prefix=turns(1).__contains__)
+    assert (snapshot.items, snapshot.complete) == (turns(5)[3:], False)
+    summaries = [[{"role": "user", "content": name}] for name in "abc"]
+    won = await asyncio.gather(*(snapshot.replace_suffix(1, each) for each in summaries))
+    assert sum(won) == 1
+    assert await backend.get_items() == turns(4)[1:] + summaries[won.index(True)]
+
+
+async def check_private_hooks(hive):
+    """These fail if the SDK changes the hooks. `SQLiteSession` shows that each check is right."""
+    for check in (
+        check_that_a_wrong_key_pops_nothing,
+        check_that_a_limit_leaves_no_output_without_its_call,
+        check_that_compaction_keeps_what_a_limit_hides,
+        check_that_a_snapshot_replaces_only_an_unchanged_suffix,
+    ):
+        await check(SQLiteSession("s"))
+        await check(HiveSession(check.__name__, hive, "home/hooks"))
+
+
 with connect(sys.argv[1], token=os.environ.get("HIVE_TOKEN")) as client:
     asyncio.run(main(client))
+    asyncio.run(check_private_hooks(client))
