@@ -11,7 +11,7 @@ of them, or 4 MiB, against a query or filter.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import accumulate
 from typing import Final
@@ -22,7 +22,7 @@ from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.queries.filters import RecallFilter
-from hive.memory.queries.where import Clause, Field, Group, flatten
+from hive.memory.queries.where import Clause, Field, Group, flatten, holds
 from hive.wire.ids import digest
 
 ANCHOR_COUNT_MAX: Final = 64
@@ -92,7 +92,7 @@ class FeedFilter:
     def accepts(self, version: Version) -> bool:
         """Whether the key and the metadata match."""
         has_key = version.key.startswith(self._wanted.key_prefix)
-        return has_key and all(_holds(clause, version.values) for clause in self._wanted.where)
+        return has_key and all(holds(clause, version.values) for clause in self._wanted.where)
 
 
 class Version:
@@ -134,16 +134,3 @@ def _required_fields(clause: Clause) -> list[Field]:
         return []
     paths = filter(None, (clause.path, clause.elements_path))
     return [Field(path, value) for path in paths for value in clause.values]
-
-
-def _holds(clause: Clause, values: Mapping[bytes, Sequence[bytes]]) -> bool:
-    """`FieldColumns.matching` for one memory, without the fixed cost of arrays."""
-    if isinstance(clause, Group):
-        return (any if clause.is_any else all)(_holds(part, values) for part in clause.parts)
-    own = values.get(clause.path, ())
-    holds = (
-        (clause.or_missing and not own)
-        or any(value in clause.options or clause.low <= value < clause.high for value in own)
-        or (bool(clause.elements_path) and _holds(clause.on_elements, values))
-    )
-    return holds != clause.is_negated

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import hashlib
 import warnings
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from datetime import UTC, datetime
-from functools import partial
 from typing import Any
 
 from anyio import to_thread
@@ -19,6 +16,7 @@ from google.adk.sessions import Session
 from google.genai.types import Content, Part
 
 from hive.client.adapters.collection import Collection, ScopeId, key_prefix_of, well_formed
+from hive.client.adapters.session_events import SESSION_MARK, SessionEvents, id_of, text_digest
 from hive.client.client import Client
 from hive.errors import NotYetDurable
 
@@ -39,19 +37,10 @@ class HiveMemoryService(BaseMemoryService):
         self._count = count
 
     async def add_session_to_memory(self, session: Session) -> None:
-        """Stores the events that are new, and erases those that a rewind took back."""
-        place = {"app_name": session.app_name, "user_id": session.user_id}
-        active: list[Event] = []
-        for event in session.events:
-            invocations = [each.invocation_id for each in active] if _rewinds(event) else []
-            if _rewinds(event) in invocations:
-                start = invocations.index(_rewinds(event))
-                for each in active[start:]:
-                    key = key_prefix_of(*place.values()) + each.id
-                    await to_thread.run_sync(self._items.forget, key)
-                del active[start:]
-            active.append(event)
-        await self.add_events_to_memory(**place, events=active, session_id=session.id)
+        """Stores the events that are new or edited, and erases those that a rewind took back."""
+        active = _active(session.events)
+        rewound = {each.id for each in session.events} - {each.id for each in active}
+        await self._store_events(session.app_name, session.user_id, session.id, active, {}, rewound)
 
     async def add_events_to_memory(
         self,
@@ -62,17 +51,7 @@ class HiveMemoryService(BaseMemoryService):
         session_id: str | None = None,
         custom_metadata: Mapping[str, object] | None = None,
     ) -> None:
-        entries = [
-            MemoryEntry(
-                id=event.id,
-                content=event.content,
-                author=event.author,
-                timestamp=datetime.fromtimestamp(event.timestamp, UTC).isoformat(),
-            )
-            for event in events
-            if event.content and not event.partial
-        ]
-        await self._add(app_name, user_id, entries, custom_metadata, session_id, are_events=True)
+        await self._store_events(app_name, user_id, session_id, events, custom_metadata, set())
 
     async def add_memory(
         self,
@@ -83,7 +62,15 @@ class HiveMemoryService(BaseMemoryService):
         custom_metadata: Mapping[str, object] | None = None,
     ) -> None:
         """Stores the entries. One with a known or deleted id replaces what that id holds."""
-        await self._add(app_name, user_id, memories, custom_metadata, None, are_events=False)
+        items: dict[str, dict[str, Any]] = {}
+        for entry in memories:
+            item = _item(entry, user_id, None, custom_metadata)
+            id = entry.id or text_digest(item["text"])
+            if item["text"].strip():
+                items[id] = item | {"key": key_prefix_of(app_name, user_id) + id}
+            else:
+                warnings.warn(f"the memory {id} has no text, so it is not stored", stacklevel=2)
+        await to_thread.run_sync(self._items.put, items.values())
 
     async def search_memory(
         self, *, app_name: str, user_id: str, query: str
@@ -99,51 +86,45 @@ class HiveMemoryService(BaseMemoryService):
         await to_thread.run_sync(self._delete, key_prefix_of(app_name, user_id) + memory_id)
 
     def _delete(self, key: str) -> None:
-        # The empty memory follows the forget in one log, so its put waits for both.
-        with suppress(NotYetDurable):
-            if not self._items.forget(key):
-                return
+        of_other_sessions = [each["key"] for each in self._items.list(key + SESSION_MARK)]
+        was_stored = False
+        for each in (*of_other_sessions, key):
+            try:
+                was_stored |= self._items.forget(each)
+            except NotYetDurable:  # the empty memory follows in one log, so its put waits for both
+                was_stored = True
+        if not was_stored:
+            return
         self._items.put([{"key": key, "text": "", "indexed": False, "if_absent": True}], once=True)
 
-    async def _add(
+    async def _store_events(
         self,
         app_name: str,
         user_id: str,
-        entries: Sequence[MemoryEntry],
-        custom_metadata: Mapping[str, object] | None,
         session_id: str | None,
-        *,
-        are_events: bool,
+        events: Sequence[Event],
+        custom_metadata: Mapping[str, object] | None,
+        rewound: set[str],
     ) -> None:
-        memories: dict[str, dict[str, Any]] = {}
-        for entry in entries:
-            shown = (part for part in entry.content.parts or () if not part.thought)
-            text = well_formed("\n".join(part.text for part in shown if part.text))
-            id = entry.id or hashlib.sha256(text.encode()).hexdigest()[:32]
-            metadata = {
-                "user_id": user_id,
-                "session_id": session_id,
-                "author": entry.author,
-                "role": entry.content.role,
-                "timestamp": entry.timestamp,
-                "custom": {**(custom_metadata or {}), **entry.custom_metadata},
-            }
-            if text.strip():
-                memories[id] = {
-                    "key": key_prefix_of(app_name, user_id) + id,
-                    "text": text,
-                    "metadata": metadata,
-                    "created_at_ms": _created_at(entry.timestamp),
-                    "if_absent": are_events,
-                }
-            elif not are_events:
-                warnings.warn(f"the memory {id} has no text, so it is not stored", stacklevel=3)
-        await to_thread.run_sync(partial(self._items.put, memories.values(), once=are_events))
+        """An event that an edit has left without text is erased, like those in `rewound`."""
+        items: dict[str, dict[str, Any]] = {}
+        textless: set[str] = set()
+        for event in (each for each in events if not each.partial):
+            timestamp = datetime.fromtimestamp(event.timestamp, UTC).isoformat()
+            content = event.content or Content()
+            entry = MemoryEntry(content=content, author=event.author, timestamp=timestamp)
+            item = _item(entry, user_id, session_id, custom_metadata)
+            if item["text"].strip():
+                items[event.id or text_digest(item["text"])] = item
+            else:
+                textless.add(event.id)
+        stored = SessionEvents(self._items, key_prefix_of(app_name, user_id), session_id)
+        await to_thread.run_sync(stored.store, items, (rewound | textless) - items.keys())
 
     def _search(self, prefix: str, query: str) -> SearchMemoryResponse:
         entries = [
             MemoryEntry(
-                id=hit["key"].removeprefix(prefix),
+                id=id_of(hit, prefix),
                 content=Content(role=hit["metadata"].get("role"), parts=[Part(text=hit["text"])]),
                 author=hit["metadata"].get("author"),
                 timestamp=hit["metadata"].get("timestamp"),
@@ -154,10 +135,46 @@ class HiveMemoryService(BaseMemoryService):
         return SearchMemoryResponse(memories=entries)
 
 
-def _rewinds(event: Event) -> str | None:
-    """The invocation before which this event resets its session."""
-    invocation: str | None = event.actions.rewind_before_invocation_id
-    return invocation
+def _active(events: Sequence[Event]) -> list[Event]:
+    """The events that no rewind took back, by the rule of ADK's `get_active_events`.
+
+    A rewind returns to the first event of an invocation, even of one that was taken back. It also
+    takes back the rewinds after that event, which restores their turns.
+    """
+    starts: dict[str, int] = {}
+    for at, event in enumerate(events):
+        starts.setdefault(event.invocation_id, at)
+    active = []
+    at = len(events) - 1
+    while at >= 0:
+        if invocation := events[at].actions.rewind_before_invocation_id:
+            at = min(at, starts.get(invocation, at))
+        else:
+            active.append(events[at])
+        at -= 1
+    return active[::-1]
+
+
+def _item(
+    entry: MemoryEntry,
+    user_id: str,
+    session_id: str | None,
+    custom_metadata: Mapping[str, object] | None,
+) -> dict[str, Any]:
+    """The memory for an entry, without a key."""
+    shown = (part for part in entry.content.parts or () if not part.thought)
+    return {
+        "text": well_formed("\n".join(part.text for part in shown if part.text)),
+        "metadata": {
+            "user_id": user_id,
+            "session_id": session_id,
+            "author": entry.author,
+            "role": entry.content.role,
+            "timestamp": entry.timestamp,
+            "custom": {**(custom_metadata or {}), **entry.custom_metadata},
+        },
+        "created_at_ms": _created_at(entry.timestamp),
+    }
 
 
 def _created_at(timestamp: str | None) -> str | int:

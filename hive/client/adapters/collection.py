@@ -14,7 +14,8 @@ from functools import cached_property
 from typing import Any, Final
 
 from hive.api.calls.results import Capabilities, Memory
-from hive.client.adapters.batches import CHECK_LOCALLY, Item, Writer
+from hive.batches import batched
+from hive.client.adapters.batches import CHECK_LOCALLY, Item, Writer, requests_of
 from hive.client.client import Client
 from hive.client.previews import preview
 from hive.errors import ConfigError, NotFound, NotYetDurable
@@ -27,6 +28,10 @@ PART_CHARACTERS: Final = TEXT_BYTES_MAX // 4
 QUERY_BYTES_MAX: Final = TEXT_BYTES_MAX // 3
 """Unicode normalisation can triple the size of a text."""
 PREFIX_COUNT_MAX: Final = 1_000
+CHECKED_COUNT_MAX: Final = 256
+"""The entries in one call of `import_erased`."""
+SINGLE_READ_COUNT_MAX: Final = 8
+"""Up to this many items are read one by one. For more, a listing is faster."""
 
 
 class Collection:
@@ -160,6 +165,28 @@ class Collection:
             plan, _ = preview(self._client.call, "forget", key=key, namespace=self.namespace)
             ids += [*(each["id"] for each in plan["targets"]), *plan.get("pending_writes", ())]
         return ids
+
+    def forget_ids(self, ids: Sequence[str]) -> None:
+        """Erases what `forgettable_ids` returned."""
+        self._writer.write([], ids, once=False)
+
+    def naming_erased_subjects(self, texts: Mapping[str, str]) -> set[str]:
+        """The keys whose text has a term that `hive subject erase` took from this namespace."""
+        scope = self._parent.get("scope_id", ())
+        scope_ids = [scope] if isinstance(scope, str) else list(scope)
+        pieces = [
+            (key, {"names": [text[start : start + 2 * PART_CHARACTERS], *scope_ids]})
+            for key, text in texts.items()
+            for start in range(0, len(text), PART_CHARACTERS)  # they overlap, so no term is cut
+        ]
+        found: set[str] = set()
+        start = 0
+        for request in requests_of([entry for _, entry in pieces]):
+            for entries in batched(request, CHECKED_COUNT_MAX):
+                done = self._client.call("import_erased", namespace=self.namespace, entries=entries)
+                found.update(pieces[start + match["position"]][0] for match in done["matches"])
+                start += len(entries)
+        return found
 
     def forget(self, key: str, if_version: str | None = None) -> bool:
         """Erases every version. Of several concurrent callers on one node, one gets True."""

@@ -7,10 +7,9 @@ on another node wins over such a refresh; a search can show that 2 s later than 
 
 from __future__ import annotations
 
+import hashlib
 import json
 import math
-import re
-import sys
 import threading
 import warnings
 from collections import OrderedDict, deque
@@ -20,6 +19,7 @@ from contextlib import contextmanager, suppress
 from copy import deepcopy
 from datetime import UTC, datetime
 from itertools import chain, groupby, islice
+from os.path import commonprefix
 from typing import Any, Final
 
 import anyio.to_thread
@@ -40,14 +40,23 @@ from langgraph.store.base import (
 )
 
 from hive.api.calls.results import Memory
+from hive.batches import batched
 from hive.client.adapters.batches import is_pending
-from hive.client.adapters.collection import TEXT_BYTES_MAX, Collection, ScopeId, shortened
+from hive.client.adapters.collection import (
+    SINGLE_READ_COUNT_MAX,
+    TEXT_BYTES_MAX,
+    Collection,
+    ScopeId,
+    shortened,
+)
+from hive.client.adapters.json_values import stored_form, to_json, value_of
+from hive.client.adapters.value_filter import ValueFilter
 from hive.client.client import PAGE_COUNT, Client
-from hive.errors import ConfigError, HiveError, Refused, ResourceError, StateError
-from hive.memory.deltas.metadata import METADATA_BYTES_MAX, encode_metadata, is_json_value
+from hive.errors import HiveError, Refused, ResourceError, StateError
 from hive.node.clocks import read as read_clock
 
-RANKED_COUNT_MAX: Final = 1_000
+RANKED_COUNTS: Final = (10, 30, 100, 300, 1_000)
+"""A search ranks this many items in turn, until its page is full."""
 MERGED_COUNT_MIN: Final = 64
 """Fewer concurrent calls run in parallel threads, and more are merged."""
 SCORE_SCALE: Final = 10**6
@@ -56,9 +65,6 @@ REFRESH_STEP_MS: Final = 10_000
 """A refresh must move the expiry this far, but by a tenth to a third of the TTL."""
 REFRESHED_VERSION_COUNT: Final = 32
 RECENT_US: Final = 2_000_000
-_VALUE_BYTES_MAX: Final = METADATA_BYTES_MAX - 128
-"""Leaves room for the fields of a refresh."""
-_FILTERED_BYTES_MAX: Final = METADATA_BYTES_MAX // 2
 
 
 class _RecentIds:
@@ -112,9 +118,12 @@ class HiveStore(BaseStore):
         touched: list[Memory] = []
         results = [self._read(op, touched) for op in ops]
         puts = {_key(op.namespace, op.key): op for op in ops if isinstance(op, PutOp)}
-        stored = [self._memory(key, op) for key, op in puts.items() if op.value is not None]
+        # An item with a TTL of 0 expires at once.
+        kept = {key: op for key, op in puts.items() if op.value is not None and op.ttl != 0}
+        current = self._current(list(kept))
+        stored = [self._memory(key, op, current.get(key)) for key, op in kept.items()]
         self._refresh([each for each in touched if each["key"] not in puts])
-        self._items.put(stored, deleted=[key for key, op in puts.items() if op.value is None])
+        self._items.put(stored, deleted=[key for key in puts if key not in kept])
         return results
 
     async def abatch(self, ops: Iterable[Op]) -> list[Result]:
@@ -166,7 +175,7 @@ class HiveStore(BaseStore):
         if isinstance(op, GetOp):
             memory = self._items.get(_key(op.namespace, op.key))
             found = self._load([memory] if memory else [], 1, touched if op.refresh_ttl else [])
-            return next((Item(**self._fields_of(each)) for each in found), None)
+            return next((Item(**_fields_of(each)) for each in found), None)
         if isinstance(op, SearchOp):
             return self._search(op, touched if op.refresh_ttl else [])
         return self._namespaces(op) if isinstance(op, ListNamespacesOp) else None
@@ -176,27 +185,57 @@ class HiveStore(BaseStore):
         if op.limit <= 0:
             return []
         prefix = _key_prefix(op.namespace_prefix)
-        where = (
-            {"$and": [*_conditions("value", _with_json_numbers(op.filter))]} if op.filter else None
-        )
+        wanted = ValueFilter(self._items, prefix, op.filter)
         if not op.query:
-            count = min(op.limit, PAGE_COUNT)
-            listed = self._items.list(prefix, where=where, offset=op.offset, count=count)
-            page = self._load(listed, op.limit, touched)
-            return [SearchItem(**self._fields_of(each)) for each in page]
-        stop = op.offset + op.limit
-        hits = self._items.recall(op.query, prefix, where=where, count=min(stop, RANKED_COUNT_MAX))
-        scores = {hit["key"]: math.tanh(hit["score"] / SCORE_SCALE) for hit in hits}
-        listed = self._items.list(prefix, where=where, count=min(2 * stop + 16, PAGE_COUNT))
+            skipped = op.offset if wanted.is_exact else 0
+            count = min(op.offset - skipped + op.limit, PAGE_COUNT)
+            listed = self._items.list(prefix, where=wanted.where, offset=skipped, count=count)
+            rest = islice(wanted.passing(listed), op.offset - skipped, None)
+            return [SearchItem(**_fields_of(each)) for each in self._load(rest, op.limit, touched)]
+        scores: dict[str, float] = {}
+        hits = self._ranked(op.query, prefix, wanted, scores)
+        count = min(2 * (op.offset + op.limit) + 16, PAGE_COUNT)
+        listed = self._items.list(prefix, where=wanted.where, count=count)
         others = _indexed_first(memory for memory in listed if memory["key"] not in scores)
-        page = self._load(islice(chain(hits, others), op.offset, None), op.limit, touched)
+        rest = islice(wanted.passing(chain(hits, others)), op.offset, None)
+        page = self._load(rest, op.limit, touched)
         return [
             SearchItem(
-                **self._fields_of(each),
+                **_fields_of(each),
                 score=scores.get(each["key"], 0.0) if each.get("indexed", True) else None,
             )
             for each in page
         ]
+
+    def _ranked(
+        self, query: str, prefix: str, wanted: ValueFilter, scores: dict[str, float]
+    ) -> Iterator[Memory]:
+        """The hits of a query, whose scores it adds to `scores`.
+
+        Among many items a recall is approximate, so a longer one may order its hits differently.
+        Every page therefore repeats the same recalls, and takes from each only the new hits.
+        """
+        for count in RANKED_COUNTS:
+            hits = self._items.recall(query, prefix, where=wanted.where, count=count)
+            for hit in hits:
+                if hit["key"] not in scores:
+                    scores[hit["key"]] = math.tanh(hit["score"] / SCORE_SCALE)
+                    yield hit
+            if len(hits) < count:
+                return
+
+    def _current(self, keys: Sequence[str]) -> dict[str, Memory]:
+        """The stored items among these. A listing finds many at once, by their `key_digest`."""
+        found: dict[str, Memory] = {}
+        if len(keys) > SINGLE_READ_COUNT_MAX:
+            prefix = commonprefix(keys)  # noqa: RUF071 (keys are no paths)
+            for some in batched(keys, PAGE_COUNT):
+                where = {"key_digest": {"$in": list(map(_key_digest, some))}}
+                found |= {each["key"]: each for each in self._items.list(prefix, where=where)}
+            if not next(self._items.list(prefix, where={"key_digest": None}, count=1), None):
+                return found
+        others = (self._items.get(key) for key in keys if key not in found)
+        return found | {each["key"]: each for each in others if each}
 
     def _load(self, memories: Iterable[Memory], count: int, touched: list[Memory]) -> list[Memory]:
         """The first `count` whole items. The last is refreshed first, which keeps their order."""
@@ -248,71 +287,31 @@ class HiveStore(BaseStore):
         found = (x[: op.max_depth] for x in used if all(_matches(each, x) for each in conditions))
         return [labels for labels, _ in islice(groupby(found), op.offset, stop)]
 
-    def _memory(self, key: str, op: PutOp) -> dict[str, Any]:
-        """The value is the metadata. If it is too large, it is the text, as JSON."""
-        try:
-            encoded = json.dumps(dict(op.value or {}), allow_nan=False, ensure_ascii=False)
-        except (TypeError, ValueError) as error:
-            raise ConfigError(f"the value is not JSON: {error}", hint="convert it first") from None
+    def _memory(self, key: str, op: PutOp, current: Memory | None) -> dict[str, Any]:
+        """The item for a put. `current` is what it overwrites."""
+        encoded = to_json(op.value or {})
         value = json.loads(encoded)
         paths = self._fields if op.index is None else op.index
         lines = [text for path in paths or () for text in get_text_at_path(value, path)]
         text = shortened("\n".join(_lines(value) if paths is None else lines), TEXT_BYTES_MAX)
-        memory = {"key": key, "indexed": bool(text.strip()), "ttl_s": op.ttl and op.ttl * 60}
-        if _fits(value, _VALUE_BYTES_MAX):
-            return memory | {"text": text, "metadata": {"value": value}}
-        small: dict[str, Any] = {}
-        for name in sorted(value, key=lambda name: len(str(value[name]))):
-            if not is_json_value({"value": {name: value[name]}}):
-                continue
-            if not _fits(small | {name: value[name]}, _FILTERED_BYTES_MAX):
-                break
-            small[name] = value[name]
-        if memory["indexed"] and value:
-            head = _searched_head(min(value, key=lambda x: (x not in (paths or ()), len(x))), text)
-            encoded, memory["head_length"] = head + encoded[1:], len(head)
-        return memory | {
-            "text": _escaped(encoded),
-            "metadata": {"value": small, "is_partial": True},
-        }
-
-    def _fields_of(self, memory: Memory) -> dict[str, Any]:
-        labels, key = _address(memory["key"])
-        is_partial = memory["metadata"].get("is_partial")
-        text = memory["text"]
-        return {
-            "namespace": labels,
-            "key": key,
-            "value": json.loads(text) if is_partial else memory["metadata"].get("value", {}),
-            "created_at": datetime.fromtimestamp(memory["created_at_ms"] / 1_000, UTC),
-            "updated_at": datetime.fromtimestamp(_put_at_ms(memory) / 1_000, UTC),
-        }
+        memory = stored_form(encoded, text, paths or ())
+        memory["metadata"]["key_digest"] = _key_digest(key)
+        if current:
+            memory["metadata"]["first_put_at_ms"] = _first_put_at_ms(current)
+            # The node would skip an equal put, which must move `updated_at` too.
+            memory["metadata"]["overwrites"] = current["id"][:16]
+        return memory | {"key": key, "indexed": bool(text.strip()), "ttl_s": op.ttl and op.ttl * 60}
 
 
-def _conditions(path: str, wanted: Any) -> Iterator[dict[str, Any]]:
-    """A filter with whole paths and explicit operators, so that a field may be named `in`."""
-    if not (isinstance(wanted, Mapping) and wanted):
-        yield {path: {"$eq": wanted}}
-        return
-    for name, value in wanted.items():
-        if str(name).startswith("$"):
-            yield {path: {name: value}}
-        else:
-            yield from _conditions(f"{path}.{name}", value)
-
-
-def _with_json_numbers(wanted: Any, operator: str = "") -> Any:
-    """A filter without infinities and huge integers. NaN becomes a bound that no value meets."""
-    if isinstance(wanted, Mapping):
-        return {name: _with_json_numbers(each, name) for name, each in wanted.items()}
-    if isinstance(wanted, list | tuple):
-        return [_with_json_numbers(each) for each in wanted]
-    if not isinstance(wanted, int | float) or is_json_value(wanted):
-        return wanted
-    largest = sys.float_info.max
-    if isinstance(wanted, float) and math.isnan(wanted):
-        return -largest if operator in ("$lt", "$lte") else largest
-    return float(max(-largest, min(wanted, largest)))
+def _fields_of(memory: Memory) -> dict[str, Any]:
+    labels, key = _address(memory["key"])
+    return {
+        "namespace": labels,
+        "key": key,
+        "value": value_of(memory),
+        "created_at": datetime.fromtimestamp(_first_put_at_ms(memory) / 1_000, UTC),
+        "updated_at": datetime.fromtimestamp(_put_at_ms(memory) / 1_000, UTC),
+    }
 
 
 def _is_due(memory: Memory) -> bool:
@@ -334,23 +333,12 @@ def _ttl_ms(memory: Memory) -> int:
     return int(memory["metadata"].get("ttl_ms", memory["expires_at_ms"] - memory["hlc_ms"]))
 
 
+def _first_put_at_ms(memory: Memory) -> int:
+    return int(memory["metadata"].get("first_put_at_ms", memory["created_at_ms"]))
+
+
 def _put_at_ms(memory: Memory) -> int:
     return int(memory["metadata"].get("put_at_ms", memory["hlc_ms"]))
-
-
-def _searched_head(name: str, text: str) -> str:
-    """The start of a large value's JSON: a first member with the text that queries search.
-
-    The value's own member of that name follows, and replaces it when the JSON is parsed.
-    """
-    start = _escaped(f'{{{json.dumps(name, ensure_ascii=False)}: "')
-    words = re.sub(r'[\0-\x1f"\\]', " ", text)  # escapes would join the next word
-    return f'{start}{shortened(words, max(0, TEXT_BYTES_MAX - len(start.encode()) - 2))}",'
-
-
-def _escaped(encoded: str) -> str:
-    """JSON with its lone surrogates as escapes, so that they survive."""
-    return encoded.encode(errors="backslashreplace").decode()
 
 
 def _indexed_first(memories: Iterable[Memory]) -> Iterator[Memory]:
@@ -375,6 +363,10 @@ def _key(labels: Sequence[str], key: str) -> str:
     return f"{'.'.join(labels)}..{key}"
 
 
+def _key_digest(key: str) -> str:
+    return hashlib.sha256(key.encode(errors="replace")).hexdigest()[:16]
+
+
 def _address(key: str) -> tuple[tuple[str, ...], str]:
     labels, _, name = key.partition("..")
     return tuple(filter(None, labels.split("."))), name
@@ -386,11 +378,6 @@ def _matches(condition: MatchCondition, labels: tuple[str, ...]) -> bool:
     return len(labels) >= count and all(
         wanted in ("*", label) for wanted, label in zip(condition.path, part, strict=True)
     )
-
-
-def _fits(value: Mapping[str, Any], bytes_max: int) -> bool:
-    metadata = {"value": value}
-    return is_json_value(metadata) and len(encode_metadata(metadata)) <= bytes_max
 
 
 def _lines(value: Mapping[str, Any]) -> Iterator[str]:

@@ -8,7 +8,7 @@ evaluates alike.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
@@ -93,6 +93,19 @@ def _fields(
         elif isinstance(value, list):
             elements = _extended(elements_above, name).digest()
             yield from (Field(elements, each) for each in dict.fromkeys(map(_encoded, value)))
+
+
+def holds(clause: Clause, values: Mapping[bytes, Sequence[bytes]]) -> bool:
+    """Tests one memory, given the values of its fields by path. Search backends test many."""
+    if isinstance(clause, Group):
+        return (any if clause.is_any else all)(holds(part, values) for part in clause.parts)
+    own = values.get(clause.path, ())
+    is_met = (
+        (clause.or_missing and not own)
+        or any(value in clause.options or clause.low <= value < clause.high for value in own)
+        or (bool(clause.elements_path) and holds(clause.on_elements, values))
+    )
+    return is_met != clause.is_negated
 
 
 def compile_where(where: Mapping[str, Any]) -> tuple[Clause, ...]:

@@ -165,6 +165,14 @@ def test_released_adapters_work_with_the_current_node(python, home, release):
     run(python, RELEASED_PROGRAM, home, "write", "read", "delete", PYTHONPATH=client)
 
 
+@pytest.mark.parametrize("release", ["ac375b3a3"], indirect=True)
+def test_earlier_events_keep_their_ids_and_obey_a_subject_erasure(python, home, release):
+    checks = Path(__file__).with_name("checks") / "upgrade_checks.py"
+    run(python, checks, home, "write", PYTHONPATH=str(release.client_package()))
+    run(forking_hive(), "subject", "erase", "Dora Vogel", "--yes", "--home", home)
+    run(python, checks, home, "check")
+
+
 def test_adapters_on_two_nodes_lose_no_write_in_silence(python, tmp_path):
     one, two = tmp_path / "one", tmp_path / "two"
     first, second = free_addresses(2)

@@ -1,9 +1,11 @@
 """Seeded random operations give the same results on `HiveStore` as on `InMemoryStore`."""
 
 import asyncio
+import json
 import os
 import sys
 import time
+from datetime import UTC, datetime
 from random import Random  # noqa: TID251 (seeded)
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -49,7 +51,7 @@ def operation(random):
 def plain(result):
     """A result without its times and ranking."""
     if isinstance(result, Item):
-        return result.namespace, result.key, result.value
+        return result.namespace, result.key, json.dumps(result.value)
     if result and isinstance(result[0], Item):
         return sorted(map(plain, result), key=lambda item: item[:2])
     return result
@@ -77,7 +79,66 @@ async def check_that_merged_calls_have_their_own_outcomes(store):
     assert await store.asearch(()) == []
 
 
+def check_that_pages_of_ties_have_each_item_once(store):
+    store.batch([PutOp(("o",), f"{n}", {"text": f"Order {n} was refunded"}) for n in range(120)])
+    for limit in (10, 45):
+        pages = (
+            store.search((), query="refunded", limit=limit, offset=at)
+            for at in range(0, 130, limit)
+        )
+        assert sorted(int(item.key) for page in pages for item in page) == list(range(120))
+
+
+def check_that_filters_see_large_members(store):
+    for n in range(8):
+        body = "leak " * (1, 8_000, 30_000, 1)[n % 4]
+        store.put(("t",), f"{n}", {"n": n, "ticket": {"open": n < 5, "body": body}})
+    cases = [
+        ({"ticket": {"open": True}}, "01234"),
+        ({"ticket": {"open": {"$ne": True}}, "n": {"$lt": 7}}, "56"),
+        ({"ticket": {"body": "leak " * 8_000}}, "15"),
+        ({"ticket": None}, ""),
+    ]
+    for filter, keys in cases:
+        for query in (None, "leak"):
+            pages = (
+                store.search((), query=query, filter=filter, limit=2, offset=at) for at in (0, 2, 4)
+            )
+            assert sorted(item.key for page in pages for item in page) == list(keys), (keys, query)
+
+
+def check_that_puts_keep_created_at_and_move_updated_at(store):
+    for count in (1, 20):  # a large batch looks its items up in another way
+        seen = []
+        for value in ({"n": 1}, {"n": 1}, {"n": 2}, {"n": "x" * 40_000}, {"n": 1}):
+            store.batch(
+                [PutOp((f"{count}",), f"{n}", value if n == 0 else {}) for n in range(count)]
+            )
+            seen.append(store.get((f"{count}",), "0"))
+            time.sleep(0.002)  # the times have milliseconds
+        assert len({item.created_at for item in seen}) == 1
+        assert [item.updated_at for item in seen] == sorted({item.updated_at for item in seen})
+    store.delete(("1",), "0")
+    store.put(("1",), "0", {})
+    assert store.get(("1",), "0").created_at > seen[-1].created_at
+
+
+def check_what_the_sqlite_store_accepts(store):
+    at = datetime(2026, 5, 1, tzinfo=UTC)
+    for padding in ("", "x" * 40_000):
+        value = {"zz": [{"b": 1, "a": {"d": 1, "c": 2}}], "at": at, "a": padding}
+        store.put(("v",), "k", value)
+        (item,) = store.search(("v",), filter={"at": {"$gte": at}})
+        assert json.dumps(item.value) == json.dumps(value | {"at": at.isoformat()})
+    store.put(("v",), "k", {}, ttl=0)
+    assert store.get(("v",), "k") is None
+
+
 with connect(sys.argv[1], token=os.environ.get("HIVE_TOKEN")) as hive:
+    check_that_pages_of_ties_have_each_item_once(HiveStore(hive, "home/ties"))
+    check_that_filters_see_large_members(HiveStore(hive, "home/filters"))
+    check_that_puts_keep_created_at_and_move_updated_at(HiveStore(hive, "home/times"))
+    check_what_the_sqlite_store_accepts(HiveStore(hive, "home/values"))
     asyncio.run(check_that_merged_calls_have_their_own_outcomes(HiveStore(hive, "home/merged")))
     for seed in range(3):
         random, reference = Random(seed), InMemoryStore()
@@ -103,7 +164,7 @@ with connect(sys.argv[1], token=os.environ.get("HIVE_TOKEN")) as hive:
     while store.get(("a",), "brief", refresh_ttl=False):
         assert time.perf_counter() < give_up_at
         time.sleep(0.1)
-    assert plain(store.search(("a",))) == [(("a",), "empty", {})]
+    assert plain(store.search(("a",))) == [(("a",), "empty", "{}")]
 
     store = HiveStore(hive, "home/large", durability="local")
     values = {

@@ -1,0 +1,131 @@
+"""Keeps the events of one ADK session equal to what the session says.
+
+An event's key is the user's prefix and the event's id. Ids need only be unique in a session, so an
+event whose key another session holds gets a second key, which ends with its session's id.
+
+ADK adds the whole session after each turn, so an event that is merely missing would come back. Two
+facts keep it out: a memory without a session under its first key, which a deletion or `add_memory`
+leaves, and a term of `hive subject erase`.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import warnings
+from collections.abc import Mapping, Set
+from contextlib import suppress
+from typing import Any, Final
+
+from hive.api.calls.results import Memory
+from hive.client.adapters.batches import Item
+from hive.client.adapters.collection import SINGLE_READ_COUNT_MAX, Collection, well_formed
+from hive.errors import Conflict, NotFound
+
+SESSION_MARK: Final = "\0"
+"""Separates the session's id in a second key."""
+
+
+class SessionEvents:
+    """The stored events of one session, or those of a user that have no session."""
+
+    def __init__(self, items: Collection, prefix: str, session_id: str | None) -> None:
+        self._items = items
+        self._prefix = prefix
+        self._session_id = session_id or None
+
+    def store(self, events: Mapping[str, Item], removed: Set[str]) -> None:
+        """Adds or edits the events, which are items by id, and erases the ids in `removed`."""
+        stored = self._stored({*events, *removed})
+        for id in removed:
+            if id in stored:
+                self._items.forget(stored[id]["key"])
+        changed = {
+            id: item
+            for id, item in events.items()
+            if id not in stored or self._is_edited(stored[id], item["text"])
+        }
+        changed = self._without_erased_subjects(changed)
+        for id, item in changed.items():
+            if id in stored:
+                self._edit(id, stored[id], item)
+        self._add({id: item for id, item in changed.items() if id not in stored})
+
+    def _stored(self, ids: Set[str]) -> dict[str, Memory]:
+        """At least those of these events that are stored for this session, by id."""
+        if len(ids) > SINGLE_READ_COUNT_MAX:
+            listed = self._items.list(self._prefix, where={"session_id": self._session_id})
+            return {id_of(each, self._prefix): each for each in listed if self._is_own(each)}
+        found = {}
+        for id in ids:
+            for memory in map(self._items.get, (self._prefix + id, self._second_key(id))):
+                if memory and self._is_own(memory):
+                    found[id] = memory
+                    break
+        return found
+
+    def _is_own(self, memory: Memory) -> bool:
+        session_id = memory["metadata"].get("session_id") or None
+        return _is_event(memory) and session_id == self._session_id
+
+    def _is_edited(self, memory: Memory, text: str) -> bool:
+        """Whether the event has changed since it was stored. A `hive update` is no such change."""
+        if "event_digest" in memory["metadata"]:
+            return bool(memory["metadata"]["event_digest"] != text_digest(text))
+        try:
+            return not memory["supersedes"] and self._items.text_of(memory) != text
+        except NotFound:
+            return False
+
+    def _without_erased_subjects(self, events: Mapping[str, Item]) -> dict[str, Item]:
+        texts = {id: self._searched_text(id, item) for id, item in events.items()}
+        if withheld := self._items.naming_erased_subjects(texts):
+            warnings.warn("events that name an erased subject are not stored", stacklevel=2)
+        return {id: item for id, item in events.items() if id not in withheld}
+
+    def _searched_text(self, id: str, item: Item) -> str:
+        """All that a subject erasure can find in an event."""
+        metadata = json.dumps(list(item["metadata"].values()), ensure_ascii=False, default=str)
+        return well_formed("\0".join((item["text"], metadata, self._prefix, id)))
+
+    def _edit(self, id: str, memory: Memory, item: Item) -> None:
+        custom = memory["metadata"].get("custom", {}) | item["metadata"]["custom"]
+        edited = self._under(memory["key"], id, item)
+        edited["metadata"]["custom"] = custom
+        with suppress(Conflict):  # it was deleted or edited meanwhile
+            self._items.put([edited | {"if_version": memory["id"]}])
+
+    def _add(self, events: Mapping[str, Item]) -> None:
+        """It writes before it looks, so that two sessions that race for a key both notice."""
+        if not events:
+            return
+        self._put_absent({id: self._prefix + id for id in events}, events)
+        stored = self._stored(events.keys())
+        holders = {id: self._items.get(self._prefix + id) for id in events if id not in stored}
+        taken = [id for id, holder in holders.items() if holder and _is_event(holder)]
+        if taken:
+            self._put_absent({id: self._second_key(id) for id in taken}, events)
+
+    def _put_absent(self, keys: Mapping[str, str], events: Mapping[str, Item]) -> None:
+        items = (self._under(key, id, events[id]) | {"if_absent": True} for id, key in keys.items())
+        self._items.put(items, once=True)
+
+    def _under(self, key: str, id: str, item: Item) -> dict[str, Any]:
+        metadata = {**item["metadata"], "event_id": id, "event_digest": text_digest(item["text"])}
+        return {**item, "key": key, "metadata": metadata}
+
+    def _second_key(self, id: str) -> str:
+        return f"{self._prefix}{id}{SESSION_MARK}{self._session_id or ''}"
+
+
+def id_of(memory: Memory, prefix: str) -> str:
+    """The id that ADK knows an event or an entry by."""
+    return str(memory["metadata"].get("event_id", memory["key"].removeprefix(prefix)))
+
+
+def _is_event(memory: Memory) -> bool:
+    return "event_id" in memory["metadata"] or bool(memory["metadata"].get("session_id"))
+
+
+def text_digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:32]
