@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import jinja2
+from hive.simulations.benchmarks.search.side_by_side import Comparison, SystemResult  # noqa: TID251
 
 RESULTS = Path(__file__).parents[1] / "simulations" / "results"
 
@@ -25,8 +26,9 @@ All nodes and clients shared two cores of an AMD EPYC, with Linux and CPython 3.
 so compare times only within a row. Counts and simulated latencies do not depend on the host.
 To repeat a run, you can leave out `--baseline`, which only adds another build of hive."""  # noqa: E501
 
-REQUIRED_KEYS = {"section", "command", "commit", "host", "source", "columns", "rows"}
-OPTIONAL_KEYS = {"each", "remark", "headline"}
+REQUIRED_KEYS = {"section", "command", "commit", "host", "source"}
+CELL_KEYS = {"columns", "rows"}
+OPTIONAL_KEYS = {"each", "remark", "headline", "comparison"}
 PLACEHOLDER = re.compile(r"\{(?P<expression>.+?)(?::(?P<format>[,.\d]*[f%]?))?\}")
 
 Values = Mapping[str, Any]
@@ -41,6 +43,7 @@ class Table(NamedTuple):
     rows: list[tuple[str, ...]]
     remark: str
     headline_rows: list[tuple[str, ...]]
+    is_comparison: bool
 
 
 def load(folder: Path = RESULTS) -> list[Table]:
@@ -65,17 +68,18 @@ def fill(table: Values, folder: Path) -> Table:
 
 
 def _check(table: Values) -> None:
-    if missing := sorted(key for key in REQUIRED_KEYS if not table.get(key)):
+    required = REQUIRED_KEYS if "comparison" in table else REQUIRED_KEYS | CELL_KEYS
+    if missing := sorted(key for key in required if not table.get(key)):
         raise ValueError(f"the table lacks {', '.join(missing)}")
-    if unknown := sorted(set(table) - REQUIRED_KEYS - OPTIONAL_KEYS):
+    if unknown := sorted(set(table) - required - OPTIONAL_KEYS):
         raise ValueError(f"unknown keys: {', '.join(unknown)}")
     if not re.fullmatch("[0-9a-f]{8,40}", table["commit"]):
         raise ValueError(f"{table['commit']!r} is not a commit hash")
-    if any(len(row) != len(table["columns"]) for row in table["rows"]):
+    if any(len(row) != len(table["columns"]) for row in table.get("rows", ())):
         raise ValueError("a row does not have one cell for each column")
     if any(len(row) != 3 or not all(row) for row in table.get("headline", ())):
         raise ValueError("a headline needs a peer or a floor beside hive's figure")
-    for _label, *cells in (*table["rows"], *table.get("headline", ())):
+    for _label, *cells in (*table.get("rows", ()), *table.get("headline", ())):
         for cell in cells:
             if re.search(r"\d", PLACEHOLDER.sub("", cell)):
                 raise ValueError(f"{cell!r} has a typed figure")
@@ -90,16 +94,40 @@ def _values(table: Values, folder: Path) -> Values:
 
 
 def _fill(table: Values, values: Values) -> Table:
-    scopes = _evaluate(table["each"], values) if "each" in table else [values]
-    rows = [tuple(_text(cell, scope) for cell in row) for scope in scopes for row in table["rows"]]
+    if "comparison" in table:
+        columns, *rows = _comparison(_evaluate(table["comparison"], values))
+    else:
+        columns, *rows = _declared(table, values)
     return Table(
         table["section"],
         _origin(table),
-        tuple(_text(each, values) for each in table["columns"]),
+        columns,
         rows,
         _text(table.get("remark", ""), values),
         _headline_rows(table, values),
+        "comparison" in table,
     )
+
+
+def _declared(table: Values, values: Values) -> list[tuple[str, ...]]:
+    scopes = _evaluate(table["each"], values) if "each" in table else [values]
+    rows = [tuple(_text(cell, scope) for cell in row) for scope in scopes for row in table["rows"]]
+    return [tuple(_text(heading, values) for heading in table["columns"]), *rows]
+
+
+def _comparison(saved: Values) -> list[tuple[str, ...]]:
+    """The whole table of `hive bench compare`, with the best of each row in bold."""
+    systems = [SystemResult(**system) for system in saved["systems"]]
+    (title, names), *rows = Comparison(**{**saved, "systems": systems}).table().items()
+    return [(title, *names), *((label.capitalize(), *_best_in_bold(row)) for label, row in rows)]
+
+
+def _best_in_bold(cells: Sequence[str]) -> list[str]:
+    """The best is the highest share, or the lowest time."""
+    figures = [cell for cell in cells if cell != "-"]
+    choose = max if figures[0].endswith("%") else min
+    best = choose(figures, key=lambda figure: float(figure.removesuffix("%")))
+    return [f"**{cell}**" if cell == best else cell for cell in cells]
 
 
 def _headline_rows(table: Values, values: Values) -> list[tuple[str, ...]]:

@@ -608,7 +608,10 @@ def _headline_table() -> str:
 
 
 def with_figures(readme: str) -> str:
-    """README.md with the current table of figures."""
+    """README.md with the current tables of figures."""
+    for table in _sibling("figures.py")["load"]():
+        if table.is_comparison:
+            readme = _with_table(readme, _table(table.columns, table.rows))
     return _with_table(readme, _headline_table())
 
 

@@ -7,6 +7,7 @@ import tomllib
 import pytest
 
 from simulations.benchmarks.federation.load_report import chart_svg
+from simulations.benchmarks.search.side_by_side import ANSWERED_ROWS, ROWS
 from tests.docs.docs_pages import ROOT
 
 FIGURES = runpy.run_path(str(ROOT / "docs/figures.py"))
@@ -44,6 +45,20 @@ def test_a_table_shows_the_saved_values_and_their_origin(fill):
 def test_a_headline_shows_the_saved_value_beside_its_peer(fill):
     table = fill(headline=[[*TABLE["rows"][0], "A peer"]])
     assert table.headline_rows == [("Recall, p95", "10 ms", "A peer")]
+
+
+def test_a_comparison_marks_the_lowest_time_and_the_highest_share(fill, tmp_path):
+    systems = [
+        {"name": name, "version": "1", "cpu_ms": dict.fromkeys(ROWS, figure)}
+        | {"answered": dict.fromkeys(ANSWERED_ROWS, figure / 100)}
+        for name, figure in (("hive", 10), ("peer", 9))
+    ]
+    saved = {"memories_count": 1, "question_count": 1, "texts": "", "missing": {}}
+    (tmp_path / "saved.json").write_text(json.dumps({"search": saved | {"systems": systems}}))
+    table = fill(comparison="search", columns=None, rows=None)
+    assert table.columns[1:] == ("hive", "peer")
+    assert table.rows[0] == ("A memory of a bulk load", "10.00", "**9.00**")
+    assert table.rows[-1][1:] == ("**10.0%**", "9.0%")
 
 
 @pytest.mark.parametrize(
@@ -88,3 +103,6 @@ def test_the_readme_has_the_current_figures():
     tables = FIGURES["load"]()
     rows = "".join(f"| {' | '.join(row)} |\n" for table in tables for row in table.headline_rows)
     assert f"|---|---|\n{rows}\n" in readme, "run: python docs/generate.py"
+    for table in filter(lambda table: table.is_comparison, tables):
+        rows = "".join(f"| {' | '.join(row)} |\n" for row in table.rows)
+        assert rows in readme, "run: python docs/generate.py"

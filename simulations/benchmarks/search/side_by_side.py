@@ -57,19 +57,23 @@ class Comparison:
     missing: dict[str, str]
     """The reason for each peer that did not take part."""
 
-    def lines(self) -> list[str]:
+    def table(self) -> dict[str, list[str]]:
+        """The cells of each row by its label. The first row has the headings."""
         title = f"CPU ms among {self.memories_count:,} memories"
         rows = {title: [system.name for system in self.systems]}
         for key, label in ROWS.items():
             rows[label] = [_cell(system.cpu_ms, key, ".2f") for system in self.systems]
         for key, label in ANSWERED_ROWS.items():
             rows[label] = [_cell(system.answered, key, ".1%") for system in self.systems]
+        return rows
+
+    def lines(self) -> list[str]:
         widths = [max(len(system.name), 7) + 2 for system in self.systems]
         versions = dict.fromkeys(system.version for system in self.systems)
         return [
             *(
                 f"{label:34}" + "".join(map(str.rjust, cells, widths))
-                for label, cells in rows.items()
+                for label, cells in self.table().items()
             ),
             "",
             f"{self.question_count:,} questions about {self.texts}. {', '.join(versions)}.",
