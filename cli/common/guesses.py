@@ -69,6 +69,13 @@ _REPLICATION: Final = (
 _RELEASE: Final = "Use `hive claim NAME --release FENCE`, or `hive claim NAME --end`."
 
 COMMAND_ADVICE: Final = {
+    "simulate": {
+        "kernel": (
+            "Scenarios replace the kernels. For membership, use `hive simulate run one-cell` or "
+            "`hive simulate measure detection`. For dissemination, run the scenario worldwide at "
+            "your size: `hive simulate fleet --peers 100000 --for-all-every 1`."
+        ),
+    },
     "": {
         "members users who": "Use `hive peers`, `hive org list` or `hive agent list`.",
         "agents user": "Use `hive agent list`.",
@@ -198,6 +205,20 @@ _BY_KEY: Final = "`hive get --key KEY` shows the memory that has a key, and its 
 _OUTPUT: Final = "To write a file, redirect the output, or use `hive export --output FILE`."
 
 OPTION_ADVICE: Final = {
+    "simulate fleet": {
+        "--apart": (
+            "Leave it out. This runs the scenario worldwide, and a large fleet fits in memory "
+            "because it sets world.whole_cells."
+        ),
+        "--workers --checkpoint": (
+            "Leave it out: a run is one process. To run several seeds in parallel and resume them, "
+            "use `hive simulate sweep worldwide --workers 2 --to DIR`."
+        ),
+        "--mode": (
+            "Leave it out: signatures are always real. For encoded and encrypted messages too, "
+            "use `hive simulate run worldwide --set level=peers`."
+        ),
+    },
     "up": {
         "--listen --port --host --bind --address -p": (
             "Set `listen`, `udp_port` and `tls_port` in config.toml in the home. For a new home, "

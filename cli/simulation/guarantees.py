@@ -16,18 +16,27 @@ FINDINGS_SHOWN: Final = 10
 
 
 def guarantees_text(checked: Mapping[str, int], violations: Iterable[str]) -> list[str]:
-    """A table of the guarantees that were checked, then one of the others."""
+    """A line for the guarantees that held and one for the unchecked, and a table of violations."""
     described, violated = module("peers.invariants.guarantees").PROMISES, Counter(violations)
+    lines = []
+    if held := [name for name in described if checked[name] and not violated[name]]:
+        count = sum(checked[name] for name in held)
+        lines.append(f"guarantees that held, in {count:,} checks: {' '.join(held)}")
+    if others := [name for name in described if not checked[name] and not violated[name]]:
+        lines.append(f"not checked: {' '.join(others)}")
     rows = [
         (name, f"{checked[name]:,}", violated[name], text)
         for name, text in described.items()
-        if checked[name] or violated[name]
+        if violated[name]
     ]
-    lines = [table([("id", "checks", "violations", "guarantee"), *rows])]
-    if others := [name for name in described if not checked[name] and not violated[name]]:
-        lines.append("not checked, because nothing in the run exercised them:")
-        lines.append(textwrap.indent(table((name, described[name]) for name in others), "  "))
+    if rows:
+        lines.append(table([("id", "checks", "violations", "guarantee"), *rows]))
     return lines
+
+
+def coverage_text(sometimes: Mapping[str, int], *, with_pairs: bool) -> list[str]:
+    """Which features of whole nodes met. The table is only for those who ask for coverage."""
+    return module("nodes.features").pairs_report(sometimes) if with_pairs else []
 
 
 def unshown_text(found: Sequence[object]) -> list[str]:

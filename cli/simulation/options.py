@@ -27,10 +27,25 @@ def module(name: str) -> Any:
     return import_module(f"{_ROOT}simulations.{name}")
 
 
-def expect_rows(path: Path | None) -> None:
-    """Raises `ConfigError` before a long run if its result cannot be appended to this file."""
-    if path is not None:
-        module("engine.runs.rows").drop_torn_line(path)
+def rows_file(folder: Path | None, rows: Path | None) -> Path | None:
+    """The file for `--to` or `--rows`. Fails before a long run if it could not save its result."""
+    if folder is not None:
+        if rows is not None:
+            raise click.UsageError("--to saves the rows as DIR/sweep.jsonl, so leave out --rows")
+        rows = folder / "sweep.jsonl"
+        module("sweeps.report.document").require_readable(folder)
+    if rows is not None:
+        module("engine.runs.rows").drop_torn_line(rows)
+    return rows
+
+
+def read_case(case_file: Path) -> Any:
+    try:
+        text = case_file.read_text(encoding="utf-8")
+    except (OSError, UnicodeDecodeError):
+        hint = "`hive simulate run --case FILE` writes one"
+        raise ConfigError(f"{case_file}, line 1: not a case file", hint=hint) from None
+    return module("sweeps.trial").parse_case(text)
 
 
 def expect_case(path: Path) -> None:
@@ -56,10 +71,29 @@ def at_most(session: Session, flag: str, value: int, limit_flag: str, limit: int
 def say_estimate(session: Session, estimate: Any) -> None:
     """Prints an `Estimate` of `sweeps.estimates`, if the simulation will be long."""
     if (elapsed_s := estimate.elapsed_s()) is not None:
-        gigabytes = max(estimate.memory_bytes / 1e9, 0.1)
-        cores = f" on {estimate.worker_count} free cores" * (estimate.worker_count > 1)
-        time = duration_text(float(f"{elapsed_s:.2g}"))
-        session.say(f"Estimate: about {time}{cores}, and {gigabytes:,.1f} GB of memory.")
+        session.say(_estimate_text(estimate, elapsed_s))
+
+
+def emit_estimate(session: Session, estimate: Any) -> None:
+    """Prints an `Estimate` as the command's result."""
+    elapsed_s, room = estimate.seconds_here(), module("sweeps.capacity").memory_bytes()
+    data = {
+        "elapsed_s": round(elapsed_s, 1),
+        "memory_bytes": estimate.memory_bytes,
+        "worker_count": estimate.worker_count,
+        "machine_memory_bytes": room,
+    }
+    text = _estimate_text(estimate, elapsed_s)
+    if estimate.memory_bytes > room:
+        text += f" This machine has only {room / 1e9:,.1f} GB."
+    session.emit(data, text)
+
+
+def _estimate_text(estimate: Any, elapsed_s: float) -> str:
+    gigabytes = max(estimate.memory_bytes / 1e9, 0.1)
+    cores = f" on {estimate.worker_count} free cores" * (estimate.worker_count > 1)
+    time = duration_text(float(f"{elapsed_s:.2g}"))
+    return f"Estimate: about {time}{cores}, and {gigabytes:,.1f} GB of memory."
 
 
 def warn_of_settings(scenario: str, grid: Sequence[tuple[str, tuple[str, ...]]]) -> None:
@@ -83,8 +117,11 @@ seed_option: Final = click.option(
     show_default=True,
     help="Random seed.",
 )
-cell_option: Final = click.option(
-    "--cell", type=click.IntRange(2, 512), default=125, show_default=True, help="Peers per cell."
+estimate_option: Final = click.option(
+    "--estimate",
+    "only_estimate",
+    is_flag=True,
+    help="Print only the estimated time and memory, and run nothing.",
 )
 workers_option: Final = click.option(
     "--workers",
@@ -93,11 +130,12 @@ workers_option: Final = click.option(
     show_default=True,
     help="Number of worker processes.",
 )
-rows_option: Final = click.option(
-    "--rows",
-    type=click.Path(path_type=Path, dir_okay=False),
-    metavar="FILE",
-    help="Append the run as a line of JSON, for `report`.",
+folder_option: Final = click.option(
+    "--to",
+    "folder",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="Save the results here, and write their report with CSV files and plots.",
 )
 set_option: Final = click.option(
     "--set",

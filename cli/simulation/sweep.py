@@ -14,15 +14,20 @@ from ..common.output import FAILED, table
 from ..common.progress import bar
 from ..common.session import Session
 from .failures import shrink_finding, shrink_option, text_of
-from .guarantees import FINDINGS_SHOWN, guarantees_text, missed_text, unshown_text
+from .guarantees import FINDINGS_SHOWN, coverage_text, guarantees_text, missed_text, unshown_text
 from .options import (
+    emit_estimate,
+    estimate_option,
+    folder_option,
     module,
     require_coverage_option,
+    rows_file,
     say_estimate,
     set_option,
     warn_of_settings,
     workers_option,
 )
+from .progress import LINE_INTERVAL_US
 from .reports import grid_of, range_of, write_report, written_text
 
 
@@ -51,13 +56,8 @@ from .reports import grid_of, range_of, write_report, written_text
     "start a local one]",
 )
 @workers_option
-@click.option(
-    "--to",
-    "folder",
-    type=click.Path(path_type=Path, file_okay=False),
-    metavar="DIR",
-    help="Save the rows here, and write their report with CSV files and plots.",
-)
+@estimate_option
+@folder_option
 @click.option(
     "--rows",
     type=click.Path(path_type=Path, dir_okay=False),
@@ -81,6 +81,7 @@ def sweep(
     engine: str,
     scheduler: str,
     workers: int,
+    only_estimate: bool,
     folder: Path | None,
     rows: Path | None,
     twice_every: int,
@@ -89,15 +90,10 @@ def sweep(
 ) -> None:
     """Run many seeds of a SCENARIO over a grid of settings and summarise the results.
 
-    It prints the measurements for each combination of `--set` values, with intervals over the
+    It compares the measurements of each combination of `--set` values, with intervals over the
     seeds. Completed runs are kept if you interrupt it. The exit code is 1 if a guarantee was
     violated or a worker died.
     """
-    if folder is not None:
-        if rows is not None:
-            raise click.UsageError("--to saves the rows as DIR/sweep.jsonl, so leave out --rows")
-        rows = folder / "sweep.jsonl"
-        module("sweeps.report.document").require_readable(folder)
     if scheduler and engine == "dask":
         warn_ignored("with --scheduler: the sweep uses all of its workers", "--workers")
     sweeps, grid = module("sweeps.sweep"), grid_of(settings)
@@ -106,12 +102,18 @@ def sweep(
         **range_of(seeds), grid=grid, worker_count=workers, twice_every=twice_every
     )
     tasks = sweeps.tasks_of(scenario, config)
+    if only_estimate:
+        emit_estimate(session, sweeps.estimate_of_tasks(tasks, workers))
+        return
+    rows = rows_file(folder, rows)
     running = sweeps.Sweep(tasks, rows)
     if not scheduler:  # remote workers check their own memory
         sweeps.require_runnable(running.waiting, workers)
         say_estimate(session, sweeps.estimate_of_tasks(running.waiting, workers))
     is_whole = True
-    with bar(f"runs of {scenario}", len(running.waiting)) as advance:
+    with bar(
+        f"runs of {scenario}", len(running.waiting), line_interval_us=LINE_INTERVAL_US
+    ) as advance:
         progress = sweeps.SweepProgress(advance)
         pool = sweeps.engine_of(engine, workers, scheduler, progress.progressed)
         try:
@@ -143,15 +145,18 @@ def sweep(
 def _sweep_text(summary: Any, data: dict[str, Any]) -> list[str]:
     findings, groups = data["findings"], list(summary.by_setting.values())
     violations = [each["promise"] for row in findings for each in row.get("violations", ())]
-    head = [*groups[0].settings, *module("sweeps.by_setting").COLUMNS]
+    by_setting = module("sweeps.by_setting")
+    head = [*groups[0].settings, *by_setting.COLUMNS]
     seed_count = sum(len(group.seeds) for group in groups)
-    text = [
-        *guarantees_text(summary.checked, violations),
-        *module("nodes.features").pairs_report(summary.sometimes),
-        "",
+    parts = [
+        "\n".join([*by_setting.comparison(groups), *by_setting.sample_notes(groups)]),
+        *map(table, by_setting.measurement_tables(groups, with_details=False)),
         table([head, *([*group.settings.values(), *group.cells()] for group in groups)]),
-        "",
-        *(f"{table(rows)}\n" for rows in module("sweeps.by_setting").measurement_tables(groups)),
+    ]
+    text = [
+        *(f"{part}\n" for part in parts if part),
+        *guarantees_text(summary.checked, violations),
+        *coverage_text(summary.sometimes, with_pairs=data["require_coverage"]),
         f"{sum(len(group.failed) for group in groups)} of {seed_count} runs failed; "
         f"{data['rows'] - seed_count} repeated to check determinism; "
         f"fault classes injected: {data['fault_classes']}",

@@ -14,8 +14,7 @@ from collections.abc import Iterable, Sequence
 from heapq import heappop, heappush
 from typing import Any, Final, Generic, Protocol, TypeVar
 
-from hive.errors import HiveError
-from hive.protocol.events import SignAs, Store, Stored, StoreFailed
+from hive.protocol.events import SignAs
 from hive.protocol.machine import (
     Check,
     Machine,
@@ -26,7 +25,6 @@ from hive.protocol.machine import (
     Verify,
     earliest,
 )
-from hive.store.memory_store import MemoryStore
 from hive.wire.clock import MonotonicUs, Now, WallUs
 
 from .scheduler import Engine
@@ -109,15 +107,6 @@ class Harness(ABC, Generic[H]):
             self._answer(host, Verified(effect.token, tuple(map(self._holds, effect.checks))))
         elif isinstance(effect, Sign | SignAs):
             self._answer(host, SignatureMade(effect.token, self._sign(host, effect)))
-
-
-def apply_store(store: MemoryStore, effect: Store) -> Stored | StoreFailed:
-    """Performs a `Store` effect at once, and returns the event that reports it."""
-    try:
-        store.apply(effect.writes)
-    except HiveError as error:
-        return StoreFailed(effect.token, False, str(error))
-    return Stored(effect.token)
 
 
 class Entity(Host, Protocol):

@@ -7,17 +7,16 @@ the start of the inject phase, as they do in a scenario's events.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
 from .link_usage import ALL, LinkUsage
-from .runs.statistics import number, percentile
+from .runs.statistics import percentile
 
 INTERVAL_COUNT_MAX: Final = 60
-KINDS_SHOWN: Final = 6
 NODE_DOWN: Final = "node_down"
 """The reason for a write whose node was not running, or stopped before it answered."""
 PRIVATE: Final = "private"
@@ -37,7 +36,7 @@ CAUSES: Final = {
 }
 """Why an accepted write did not reach all of its holders."""
 
-_PER_NODE: Final = {
+PER_NODE: Final = {
     "bytes_per_node": "bytes sent",
     "signatures_made_per_node": "signatures made",
     "signatures_verified_per_node": "signatures verified",
@@ -67,6 +66,8 @@ class WriteResult:
 class CatchUp:
     """How a restarted node fetched the writes that it had missed."""
 
+    at_us: int
+    """When the node started."""
     write_count: int
     time_us: int | None
     """From its start until it had stored them all. None if the run ended first."""
@@ -145,7 +146,7 @@ class Measurements:
             data["catch_up"] = _summary_of_catch_ups(self.catch_ups)
         if self.converged_us is not None:
             data["converged_s"] = self.converged_us / SECOND_US
-        for key in _PER_NODE:
+        for key in PER_NODE:
             if self.duration_us and (counts := getattr(self, key)):
                 data[key] = self._rates(counts)
         if self.links and (links := self.links.to_plain()):
@@ -188,6 +189,7 @@ class Measurements:
                 for span in sorted(set(self.faults))
             ],
             **({"links": self.links.timeline(INTERVAL_COUNT_MAX)} if self.links else {}),
+            **({"catch_ups": _catch_up_spans(self.catch_ups)} if self.catch_ups else {}),
             "intervals": [
                 {"at_s": index * step_s, **_summary_of_writes(writes)}
                 for index, writes in sorted(intervals.items())
@@ -255,46 +257,10 @@ def _summary_of_catch_ups(catch_ups: Sequence[CatchUp]) -> dict[str, Any]:
     }
 
 
-def _revocation_rows(spread: Mapping[str, Any]) -> Iterable[tuple[str, str]]:
-    issued = f"{spread['issued']:,} of {spread['attempted']:,} issued"
-    is_short = spread["issued"] < spread["attempted"]
-    yield "revocations", issued + "; the issuer of the others was down" * is_short
-    if spread["timed"]:
-        times = f"p50 {number(spread['p50_ms'])} ms, last {number(spread['max_ms'])} ms"
-        yield "  arrival at a node", f"{times} ({spread['timed']:,} timed)"
-    for key, label in (("after_restart", "after a restart"), ("never_reached", "never arrived")):
-        if spread[key]:
-            yield f"  {label}", f"{spread[key]:,}"
-
-
-def text_rows(data: Mapping[str, Any]) -> Iterable[tuple[str, str]]:
-    """A label and a text for each figure in the result of `Measurements.to_plain`."""
-    if writes := data.get("writes"):
-        yield "writes", f"{writes['accepted']:,} of {writes['attempted']:,} accepted"
-        if reasons := writes["refused_by_reason"]:
-            yield "refused", ", ".join(f"{count:,} {name}" for name, count in reasons.items())
-    if delivery := data.get("delivery"):
-        for label, part in (
-            ("delivery to all holders", delivery),
-            ("  an author's first write", delivery.get("first")),
-            ("  later writes", delivery.get("later")),
-        ):
-            if part and part["timed"]:
-                times = f"p50 {number(part['p50_ms'])} ms, p99 {number(part['p99_ms'])} ms"
-                yield label, f"{times} ({part['timed']:,} timed)"
-        yield "never delivered", f"{delivery['never_delivered']:,}"
-        for cause, count in delivery.get("never_delivered_by_cause", {}).items():
-            yield f"  {cause}", f"{count:,}: {CAUSES[cause]}"
-    if spread := data.get("revocations"):
-        yield from _revocation_rows(spread)
-    if "converged_s" in data:
-        yield "time to converge", f"{number(data['converged_s'])} s"
-    for key, label in _PER_NODE.items():
-        if rates := data.get(key):
-            busiest = f"busiest: {rates['busiest']} with {number(rates['max_per_s'])}/s"
-            yield label, f"{number(rates['mean_per_s'])}/s per node; {busiest}"
-    if kinds := data.get("bytes_by_kind_per_s"):
-        largest = Counter(kinds).most_common(KINDS_SHOWN)
-        yield "bytes by kind", ", ".join(f"{kind} {number(rate)}/s" for kind, rate in largest)
-    if "copies_per_delivery" in data:
-        yield "copies per delivery", f"{data['copies_per_delivery']:.2f}"
+def _catch_up_spans(catch_ups: Sequence[CatchUp]) -> list[list[float]]:
+    """For the nodes that started at one time: that time, and when the last had caught up."""
+    ends_us: dict[int, int] = {}
+    for catch_up in catch_ups:
+        end_us = catch_up.at_us + (catch_up.time_us or 0)
+        ends_us[catch_up.at_us] = max(end_us, ends_us.get(catch_up.at_us, 0))
+    return [[at_us / SECOND_US, end_us / SECOND_US] for at_us, end_us in sorted(ends_us.items())]

@@ -6,7 +6,6 @@ ordered and reliable: loss delays a frame, and an unreachable destination breaks
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
@@ -79,8 +78,6 @@ class Network:
     ) -> None:
         config = config or NetworkConfig()
         self.topology = topology
-        self.sent_bytes: dict[int, int] = defaultdict(int)
-        """By entity, including headers and lost packets."""
         self.on_send: Callable[[Packet], None] | None = None
         """Called with each packet, once its arrival is decided."""
         self._seed = seed
@@ -159,7 +156,6 @@ class Network:
                 active.disturbance.strike(packet, active.state)
         here, there = self.topology.place(source), self.topology.place(destination)
         traffic = self._traffic[here.region][there.region]
-        self.sent_bytes[source] += packet.bytes_count
         traffic.packet_count += 1
         traffic.bytes_count += packet.bytes_count
         traffic.lost_count += packet.is_lost

@@ -1,8 +1,8 @@
 """The discrete-event scheduler: integer time, a total event order and a hash of the history.
 
-Events are delivered in the order (microsecond, destination, source, per-source number), which does
-not depend on how entities are divided between processes. The queue is a calendar queue whose pages
-are sorted when they become due, so its cost barely grows with the number of entities.
+Events are delivered in the order (microsecond, destination, source, per-source number). The queue
+is a calendar queue whose pages are sorted when they become due, so its cost barely grows with the
+number of entities.
 
 Each event's key and a mark chosen by the caller are hashed into its destination's trace. Equal
 histories give equal digests.
@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import hashlib
 from bisect import insort
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any, Final, TypeAlias
 
@@ -81,27 +81,11 @@ class Engine:
         """Schedules an event. A negative delay counts as 0."""
         at_us = self.now_us + delay_us if delay_us > 0 else self.now_us
         number = self._counts[source] = self._counts[source] + 1
-        self.accept((at_us, destination, source, number, mark, event))
-
-    def post_away(
-        self,
-        delay_us: int,
-        destination: int,
-        source: int,
-        event: Any,
-        crossing: list[Item],
-        mark: int = 0,
-    ) -> None:
-        """Numbers an event for an entity in another process, and appends it to `crossing`."""
-        number = self._counts[source] = self._counts[source] + 1
-        crossing.append((self.now_us + delay_us, destination, source, number, mark, event))
-
-    def accept(self, item: Item) -> None:
-        """Queues an event that is already numbered, such as one from another process."""
-        if item[0] < self._end:
+        item = (at_us, destination, source, number, mark, event)
+        if at_us < self._end:
             insort(self._open, item, self._cursor)
             return
-        page = item[0] // self._page_us
+        page = at_us // self._page_us
         held = self._pages.get(page)
         if held is None:
             self._pages[page] = [item]
@@ -153,44 +137,13 @@ class Engine:
             self.event_count += cursor - first
 
     @property
-    def next_us(self) -> int | None:
-        """The time of the next event, or None if the queue is empty."""
-        if self._cursor < len(self._open):
-            return self._open[self._cursor][0]
-        if not self._turns:
-            return None
-        return min(item[0] for item in self._pages[self._turns[0]])
-
-    @property
     def pending_count(self) -> int:
         """The number of queued events."""
         return len(self._open) - self._cursor + sum(map(len, self._pages.values()))
 
     def digest(self) -> str:
         """The digest of the whole history so far, in hex."""
-        return digest_of(self.traces)
-
-
-def history_of(traces: Iterable[tuple[int, int]]) -> int:
-    """Hashes (entity, trace) pairs into one number. See also `combine_histories`."""
-    folded = (
-        hashlib.sha256(entity.to_bytes(8, "big") + trace.to_bytes(8, "big", signed=True))
-        for entity, trace in traces
-    )
-    return combine_histories(int.from_bytes(each.digest(), "big") for each in folded)
-
-
-def combine_histories(histories: Iterable[int]) -> int:
-    """Combines the history hashes of parts.
-
-    The result does not depend on the order or the split.
-    """
-    return sum(histories) % (1 << 256)
-
-
-def digest_of(traces: list[int]) -> str:
-    """One digest over the traces of all entities, in their order."""
-    folded = hashlib.sha256()
-    for trace in traces:
-        folded.update(trace.to_bytes(8, "big", signed=True))
-    return folded.hexdigest()
+        folded = hashlib.sha256()
+        for trace in self.traces:
+            folded.update(trace.to_bytes(8, "big", signed=True))
+        return folded.hexdigest()

@@ -69,10 +69,6 @@ class WriteTracker:
     def was_stored_before(self, id: bytes, at_us: int) -> bool:
         return any(stored_us <= at_us for stored_us in self._arrivals_us[id].values())
 
-    def is_all_delivered(self) -> bool:
-        """Whether every holder has stored every accepted write."""
-        return not any(map(self._missing, reversed(self.writes)))
-
     def results(self, start_us: int) -> list[WriteResult]:
         """The result of each write, with its time counted from `start_us`."""
         results, logs = [], set()
@@ -94,10 +90,11 @@ class WriteTracker:
                 logs.add(log)
         return results
 
-    def catch_ups(self) -> list[CatchUp]:
+    def catch_ups(self, start_us: int) -> list[CatchUp]:
         """For each start of a node, how it fetched the earlier writes that it had missed.
 
-        A write that can no longer arrive, such as a revoked one, is not waited for.
+        A write that can no longer arrive, such as a revoked one, is not waited for. Starts are
+        counted from `start_us`.
         """
         missed: dict[tuple[int, int], list[int | None]] = defaultdict(list)
         for write in self.writes:
@@ -111,7 +108,10 @@ class WriteTracker:
                 before = [at_us for at_us in starts_us if stored_us is None or at_us <= stored_us]
                 if before and before[-1] > write.at_us:
                     missed[node, before[-1]].append(stored_us)
-        return [_catch_up(start_us, stored_us) for (_, start_us), stored_us in missed.items()]
+        return [
+            CatchUp(at_us - start_us, len(stored_us), _longest_wait_us(at_us, stored_us))
+            for (_, at_us), stored_us in missed.items()
+        ]
 
     def spread(self, arrivals_us: Mapping[int, int], nodes: Sequence[int]) -> RevocationResult:
         """The result of a revocation for these nodes. Its first arrival is at its issuer."""
@@ -148,6 +148,6 @@ class WriteTracker:
         return max(times_us, default=None)
 
 
-def _catch_up(start_us: int, stored_us: Sequence[int | None]) -> CatchUp:
-    times_us = [at_us - start_us for at_us in stored_us if at_us is not None]
-    return CatchUp(len(stored_us), max(times_us) if len(times_us) == len(stored_us) else None)
+def _longest_wait_us(from_us: int, stored_us: Sequence[int | None]) -> int | None:
+    times_us = [at_us - from_us for at_us in stored_us if at_us is not None]
+    return max(times_us) if len(times_us) == len(stored_us) else None

@@ -1,13 +1,7 @@
-"""How a fleet passes messages: as objects, as bytes, or as bytes with real signatures.
-
-Object mode returns the sender's frozen record to whoever decodes the same bytes. The cheaper modes
-use placeholder signatures checked by an oracle. Tests require the same history in all modes.
-"""
+"""Lets a fleet skip decoding: the receiver of a message gets the sender's frozen record."""
 
 from __future__ import annotations
 
-from contextlib import AbstractContextManager, nullcontext
-from enum import Enum
 from typing import Any, Final
 
 from hive.wire.schema import Record
@@ -17,21 +11,6 @@ KEPT_MAX: Final = 8_192
 
 At about 600 B each, that is half a second of the traffic of 2,000 peers.
 """
-
-
-class Mode(Enum):
-    """The form in which messages pass between the peers of a fleet."""
-
-    OBJECTS = "objects"
-    """Frozen record objects, with placeholder signatures."""
-    BYTES = "bytes"
-    """Encoded records, with placeholder signatures."""
-    EARNEST = "earnest"
-    """Encoded records, with real Ed25519 signatures."""
-
-    def codec(self) -> AbstractContextManager[object]:
-        """The context manager in which a fleet of this mode must run."""
-        return Objects() if self is Mode.OBJECTS else nullcontext()
 
 
 class Objects:

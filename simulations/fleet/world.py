@@ -20,12 +20,12 @@ from hive.protocol.membership.view import View
 from hive.protocol.state.place import Place
 from hive.transport.datagrams.config import DatagramConfig
 
+from ..engine.garbage import young_only
 from ..peers.world.nodes import Node
 from ..peers.world.simulation import World
 from .directory import RecordTable, TableDiscovery
 from .links import PlainLinks
 from .message_modes import Objects
-from .shards import young_only
 from .warm_start import Card, contacts_of
 
 REMOTE_CONTACT_COUNT: Final = 20

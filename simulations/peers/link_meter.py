@@ -24,6 +24,8 @@ class LinkMeter:
         self.usage = LinkUsage()
         self.running_s: Counter[int] = Counter()
         """By node number, the seconds of the inject phase in which it ran."""
+        self.sent_bytes: Counter[int] = Counter()
+        """By node number, what it sent in those seconds."""
         self._world = world
         self._began_us = world.now_us
         self._second = 0
@@ -50,7 +52,9 @@ class LinkMeter:
             if node.is_up:
                 by_direction = [_bytes_of(node, table) for table in tables]
                 self.usage.add(self._second, _role_of(node), node.weight, by_direction)
-                self.running_s[node.number] += self.usage.duration_s is None
+                if self.usage.duration_s is None:
+                    self.running_s[node.number] += 1
+                    self.sent_bytes[node.number] += by_direction[0].total()
         self._second += 1
 
     def end_inject_phase(self) -> None:

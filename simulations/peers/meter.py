@@ -34,7 +34,6 @@ class _Totals(NamedTuple):
     """The counters of all nodes at one time, by node number."""
 
     at_us: int
-    sent_bytes: list[int]
     signed: list[int]
     verified: list[int]
 
@@ -103,7 +102,9 @@ class Meter:
             revocations=self._revocations(revoked),
             faults=faults,
             converged_us=converged_us,
-            bytes_per_node=self._by_name(first.sent_bytes, last.sent_bytes),
+            bytes_per_node={
+                _name_of(node): self._links.sent_bytes[node.number] for node in self._world.nodes
+            },
             signatures_made_per_node=self._by_name(first.signed, last.signed),
             signatures_verified_per_node=self._by_name(first.verified, last.verified),
             samples={
@@ -111,7 +112,7 @@ class Meter:
                 for node in self._world.nodes
             },
             links=self._links.usage,
-            catch_ups=self.tracker.catch_ups(),
+            catch_ups=self.tracker.catch_ups(first.at_us),
             copies_per_delivery=self._copies_per_delivery(),
         )
 
@@ -138,7 +139,6 @@ class Meter:
         world = self._world
         return _Totals(
             world.now_us,
-            [world.network.sent_bytes[node.number] for node in world.nodes],
             [node.signed_count for node in world.nodes],
             [node.verified_count for node in world.nodes],
         )

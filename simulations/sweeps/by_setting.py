@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from ..engine.measurement_text import sample_text
 from ..engine.runs.figures import Figure, Record, busiest_nodes, by_topic, figures_in
 from ..engine.runs.statistics import number, percentile
 
@@ -14,6 +15,14 @@ COLUMNS: Final = (
     *("seeds", "failed", "converged p50 s", "converged max s"),
     *("traffic kB/s", "CPU s per seed"),
 )
+SIDE_BY_SIDE_MAX: Final = 4
+"""Up to this many combinations are the columns of one table."""
+COMPARED: Final = (
+    *("writes_refused", "never_delivered", "delivery_p99_ms", "catch_up_max_s", "converged_s"),
+    *("mean_sent_per_s", "peak_sent_per_s"),
+)
+"""The figures by which a summary compares the combinations."""
+SIMILAR_RATIO: Final = 0.9
 
 
 @dataclass(slots=True)
@@ -31,6 +40,8 @@ class SettingSummary:
     """The total duration of the runs that measured their traffic."""
     records: dict[int, Record] = field(default_factory=dict)
     """The measurements of each seed."""
+    sample: str = ""
+    """What the latest seed ran, if it left nodes out."""
 
     def add(self, row: Mapping[str, Any]) -> None:
         """Counts a row. A seed fails on a violation, a dead worker or two different histories."""
@@ -47,6 +58,7 @@ class SettingSummary:
         if row["converged_us"] is not None:
             self._converged_us.append(row["converged_us"])
         self._cpu_s.append(row["cpu_s"])
+        self.sample = sample_text(row.get("shape", {}))
         if row.get("traffic"):
             self._sent_bytes += sum(row["traffic"].values())
             self._virtual_us += row["virtual_us"]
@@ -73,11 +85,11 @@ class SettingSummary:
         is_partial = value.count < len(self.seeds)
         return f"{text} ({value.count} of {len(self.seeds)} seeds)" if is_partial else text
 
-    def figure_lines(self) -> list[list[str]]:
+    def figure_lines(self, figures: Iterable[Figure]) -> list[list[str]]:
         """A table with a heading row, a line for each figure, and the busiest nodes."""
         label = ", ".join(f"{key} {value}" for key, value in self.settings.items())
         lines = [[label or "figure", "mean [95% interval]" if len(self.seeds) > 1 else "one seed"]]
-        lines += [[each.heading, self.text_of(each)] for each in figures_in(self.records.values())]
+        lines += [[each.heading, self.text_of(each)] for each in figures]
         for measure, counts in self._busiest().items():
             ((node, count),) = counts.most_common(1)
             seeds = f" in {count} of {counts.total()} seeds" if len(counts) > 1 else ""
@@ -127,19 +139,24 @@ def records_of(groups: Iterable[SettingSummary]) -> list[Record]:
     return [record for group in groups for record in group.records.values()]
 
 
-def measurement_tables(groups: Sequence[SettingSummary]) -> list[list[list[str]]]:
+def measurement_tables(
+    groups: Sequence[SettingSummary], *, with_details: bool = True
+) -> list[list[list[str]]]:
     """Tables, each with its heading row, for groups that set the same keys.
 
-    Several groups get a table for each topic. A single group gets a line for each figure.
+    A few groups get a line for each figure. More get a table for each topic.
     """
-    topics, first = by_topic(records_of(groups)), groups[0]
-    if len(groups) == 1 and topics:
-        return [first.figure_lines()]
-    varied = [
-        key
-        for key in first.settings
-        if key == "scenario" or len({each.settings[key] for each in groups}) > 1
-    ]
+    topics = by_topic(records_of(groups), with_details=with_details)
+    figures = [figure for topic in topics for figure in topic]
+    if not figures:
+        return []
+    if len(groups) == 1:
+        return [groups[0].figure_lines(figures)]
+    varied = _varied_keys(groups)
+    if len(groups) <= SIDE_BY_SIDE_MAX:
+        head = ["figure", *(_label(group, varied) for group in groups)]
+        lines = [[each.heading, *(group.text_of(each) for group in groups)] for each in figures]
+        return [[head, *lines]]
     return [
         [
             [*varied, *(figure.heading for figure in topic)],
@@ -150,3 +167,51 @@ def measurement_tables(groups: Sequence[SettingSummary]) -> list[list[list[str]]
         ]
         for topic in topics
     ]
+
+
+def comparison(groups: Sequence[SettingSummary]) -> list[str]:
+    """For each main figure that differs, the combinations with its lowest and highest mean.
+
+    A difference is left out if it is small, or if the intervals over the seeds overlap.
+    """
+    if len(groups) < 2:
+        return []
+    figures = [figure for figure in figures_in(records_of(groups)) if figure.key in COMPARED]
+    lines = [line for figure in figures if (line := _extremes(figure, groups))]
+    if figures and not lines:
+        return ["No main figure differs clearly between the settings"]
+    return lines
+
+
+def _extremes(figure: Figure, groups: Sequence[SettingSummary]) -> str:
+    varied = _varied_keys(groups)
+    values = [
+        (value, _label(group, varied))
+        for group in groups
+        if (value := figure.over(group.records.values()))
+    ]
+    values.sort(key=lambda pair: pair[0].mean)
+    (low, low_label), (high, high_label) = values[0], values[-1]
+    if low.overlaps(high) or low.mean >= high.mean * SIMILAR_RATIO:
+        return ""
+    note = "" if low.is_known and high.is_known else " (one seed)"
+    return (
+        f"{figure.heading}: from {number(low.mean)} with {low_label} "
+        f"to {number(high.mean)} with {high_label}{note}"
+    )
+
+
+def sample_notes(groups: Sequence[SettingSummary]) -> list[str]:
+    """What was run and what was scaled up, for the groups that left nodes out."""
+    if len({group.sample for group in groups}) == 1:
+        return [groups[0].sample] if groups[0].sample else []
+    varied = _varied_keys(groups)
+    return [f"{_label(group, varied)}: {group.sample}" for group in groups if group.sample]
+
+
+def _varied_keys(groups: Sequence[SettingSummary]) -> list[str]:
+    return [key for key in groups[0].settings if len({each.settings[key] for each in groups}) > 1]
+
+
+def _label(group: SettingSummary, keys: Iterable[str]) -> str:
+    return " ".join(f"{key}={group.settings[key]}" for key in keys)

@@ -10,9 +10,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ..engine.calibration import measure
-from ..fleet.roster import FleetConfig
-from ..fleet.runner import PEER_BYTES, RunOptions, peers_at_once
-from .capacity import PROCESS_BYTES, contact_count, copy_count, estimated_bytes, running_count
+from .capacity import contact_count, copy_count, estimated_bytes, running_count
 from .scenario import Scenario
 
 PROBE_S: Final = 0.016
@@ -33,19 +31,6 @@ STEP_S: Final = 0.2
 DAY_S: Final = 0.1
 """Whole nodes: for setting them up, for each step of the script, and for each unattended day."""
 WHOLE_NODES_BYTES: Final = 240_000_000
-FLEET_PEER_SECOND_S: Final = 0.002
-ISOLATED_PEER_SECOND_S: Final = 0.0005
-"""For `hive simulate fleet`, and for the same with `--apart`."""
-KERNEL_PEER_SECOND_S: Final = 0.000_015
-KERNEL_BYTES: Final = 210_000_000
-"""For each worker of the membership kernel, which runs a few cells at a time."""
-WARM_UP_DELTA_COUNT: Final = 10
-TREES_COPY_S: Final = 0.000_012
-REAL_TREES_COPY_S: Final = 0.000_3
-TREES_COPY_BYTES: Final = 85
-"""For one delta at one peer of the dissemination kernel, and of the real code beside it."""
-TREES_PEER_BYTES: Final = 1_800
-TREES_BYTES: Final = 290_000_000
 
 
 class Estimate(NamedTuple):
@@ -55,13 +40,16 @@ class Estimate(NamedTuple):
     memory_bytes: int
     worker_count: int = 1
 
-    def elapsed_s(self) -> float | None:
-        """The time on this machine with a free core for each worker; None unless that is long."""
-        reference_s = self.cpu_s / self.worker_count
-        if reference_s < LONG_S / 4:  # no machine is so slow that the probe could change it
-            return None
+    def seconds_here(self) -> float:
+        """The time on this machine, with a free core for each worker."""
         probe_s = min(measure(100, 10, b"probe").cpu_s for _ in range(3))
-        elapsed_s = reference_s * probe_s / PROBE_S
+        return self.cpu_s / self.worker_count * probe_s / PROBE_S
+
+    def elapsed_s(self) -> float | None:
+        """`seconds_here`, or None unless that is long."""
+        if self.cpu_s / self.worker_count < LONG_S / 4:
+            return None  # no machine is so slow that the probe could change it
+        elapsed_s = self.seconds_here()
         return elapsed_s if elapsed_s >= LONG_S else None
 
 
@@ -70,27 +58,6 @@ def estimate_of(scenarios: Sequence[Scenario], worker_count: int = 1) -> Estimat
     worker_count = max(1, min(worker_count, len(scenarios)))
     largest = max(map(_memory_bytes, scenarios), default=0)
     return Estimate(sum(map(_cpu_s, scenarios)), largest * worker_count, worker_count)
-
-
-def estimate_of_fleet(config: FleetConfig, options: RunOptions, seconds: int) -> Estimate:
-    """For `hive simulate fleet`."""
-    cost_s = ISOLATED_PEER_SECOND_S if options.portion_peers else FLEET_PEER_SECOND_S
-    worker_count = min(options.worker_count, -(-config.peer_count // config.cell_size))
-    memory_bytes = PROCESS_BYTES * worker_count + peers_at_once(config, options) * PEER_BYTES
-    return Estimate(config.peer_count * seconds * cost_s, memory_bytes, worker_count)
-
-
-def estimate_of_kernel(peer_seconds: int, worker_count: int, *, is_beside_real: bool) -> Estimate:
-    """For the membership kernel, once it is compiled."""
-    cost_s = KERNEL_PEER_SECOND_S + ISOLATED_PEER_SECOND_S * is_beside_real
-    return Estimate(peer_seconds * cost_s, KERNEL_BYTES * worker_count, worker_count)
-
-
-def estimate_of_trees(peer_count: int, delta_count: int, *, is_beside_real: bool) -> Estimate:
-    """For the dissemination kernel, once it is compiled."""
-    copies = peer_count * (delta_count + WARM_UP_DELTA_COUNT)
-    cpu_s = copies * (TREES_COPY_S + REAL_TREES_COPY_S * is_beside_real)
-    return Estimate(cpu_s, TREES_BYTES + peer_count * TREES_PEER_BYTES + copies * TREES_COPY_BYTES)
 
 
 def _memory_bytes(scenario: Scenario) -> int:

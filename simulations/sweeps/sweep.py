@@ -32,7 +32,7 @@ from .capacity import require_room
 from .estimates import ESTIMATED_COUNT_MAX, Estimate, estimate_of
 from .scenario import Scenario, digest_of, load, with_settings
 from .shapes import histograms, with_drawn_shape
-from .trial import Case, case_of, run, standing
+from .trial import Case, Outcome, case_of, run, standing
 
 Settings = tuple[tuple[str, str], ...]
 Row = dict[str, Any]
@@ -75,6 +75,9 @@ class Task:
             "world": self.world,
             "version": self.version,
         }
+
+    def row_of(self, outcome: Outcome) -> Row:
+        return {**self.named, **outcome.to_plain(), "origin": origin()}
 
 
 Engine = Pool[Task, Row] | DaskPool[Task, Row]
@@ -143,8 +146,7 @@ def work(task: Task, report: Callable[[float], None] = lambda _: None) -> Row:
     phases = case.scenario.phases
     step_count = len(case.script) or phases.warm_s + phases.inject_s
     with shared_in(task.template_folder):
-        row = run(case, on_progress=lambda: report(next(steps) / step_count)).to_plain()
-    return {**task.named, **row, "origin": origin()}
+        return task.row_of(run(case, on_progress=lambda: report(next(steps) / step_count)))
 
 
 @dataclass(slots=True)

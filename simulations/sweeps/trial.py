@@ -26,6 +26,7 @@ from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream
 
+from ..engine.garbage import young_only
 from ..engine.link_faults import Loss
 from ..engine.measurements import FaultSpan, Measurements
 from ..engine.randomness import MILLION
@@ -39,7 +40,6 @@ from ..engine.topology import (
 )
 from ..fleet.carrying import Plan, with_whole_cells
 from ..fleet.sample import PlannedNode, partial_cells, require_cell_sizes
-from ..fleet.shards import young_only
 from ..fleet.world import FleetWorld
 from ..nodes.captures.generator import draw_capture_script
 from ..nodes.coordination.faults import draw_fault_script

@@ -37,8 +37,6 @@ VIOLATIONS = [
     ("keeping", "hive/node", "import lmdb"),
     ("keeping", "cli", "import hnswlib"),
     ("kademlia", "hive/node", "import kademlia.network"),
-    ("kernels", "simulations", "import numba"),
-    ("kernels", "hive/protocol", "from llvmlite import binding"),
     ("tasks", "hive/store", "import trio"),
     ("tasks", "hive/node", "import asyncio"),
     ("dask", "simulations", "import distributed"),

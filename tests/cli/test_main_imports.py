@@ -15,7 +15,7 @@ from tests.support.node.node_world import federation, found, run, until
 
 SERVERS = "fastapi hypercorn mcp starlette hive.server"
 UNUSED = """
-    cedarpy hnswlib numba onnxruntime opendp pkcs11 psycopg pydantic rich tokenizers wordllama
+    cedarpy hnswlib onnxruntime opendp pkcs11 psycopg pydantic rich tokenizers wordllama
     hive.api.admin hive.importers hive.simulations
 """
 COMMAND = """

@@ -1,1 +1,1 @@
-"""Worker pools, checkpoints, result rows and statistics shared by all kinds of run."""
+"""Worker pools, result rows and statistics shared by all kinds of run."""

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from ..link_usage import ALL, DIRECTIONS, ROLES
+from ..measurements import SCOPES
 from .statistics import Interval, interval
 
 Record = Mapping[str, Any]
@@ -22,6 +24,8 @@ class Figure:
     key: str
     heading: str
     path: tuple[str, ...]
+    is_detail: bool = False
+    """Whether the terminal leaves it to the report."""
 
     def of(self, record: Record) -> float | None:
         """Its value, or None if the run did not measure it."""
@@ -54,6 +58,28 @@ def _rates(name: str, heading: str) -> tuple[Figure, Figure]:
     )
 
 
+def _link(role: str) -> tuple[Figure, ...]:
+    key, name = ("", "") if role == ALL else (f"{role}_", f"{ROLES[role]}: ")
+    return tuple(
+        Figure(
+            f"{key}{statistic}_{direction}_per_s",
+            f"{name}{statistic} bytes/s {direction}",
+            ("links", role, direction, f"{statistic}_per_s"),
+        )
+        for direction in DIRECTIONS
+        for statistic in ("mean", "peak")
+    )
+
+
+def _scope(scope: str) -> tuple[Figure, ...]:
+    refused = Figure(f"{scope}_refused", f"{scope} refused", (scope, "writes", "refused"))
+    return refused, *_times(scope, scope, "delivery")
+
+
+def _details(*figures: Figure) -> tuple[Figure, ...]:
+    return tuple(replace(figure, is_detail=True) for figure in figures)
+
+
 NEVER_DELIVERED: Final = Figure(
     "never_delivered", "never delivered", ("delivery", "never_delivered")
 )
@@ -63,16 +89,22 @@ _OTHER_TOPICS: Final = (
     (
         *_times("delivery", "delivery"),
         NEVER_DELIVERED,
+        Figure("catch_up_max_s", "catch-up s", ("catch_up", "max_s")),
         Figure("converged_s", "converged s", ("converged_s",)),
     ),
-    (*_times("first write", "delivery", "first"), *_times("later writes", "delivery", "later")),
+    tuple(figure for scope in SCOPES for figure in _scope(scope)),
+    _details(
+        *_times("first write", "delivery", "first"), *_times("later writes", "delivery", "later")
+    ),
     (
         Figure("revocations_issued", "revocations issued", ("revocations", "issued")),
         Figure("revocation_p50_ms", "revocation p50 ms", ("revocations", "p50_ms")),
         Figure("revocation_max_ms", "revocation, last node ms", ("revocations", "max_ms")),
     ),
+    _link(ALL),
+    *(_details(*_link(role)) for role in ROLES if role != ALL),
     _rates("bytes", "bytes"),
-    (*_rates("signatures_made", "signed"), *_rates("signatures_verified", "verified")),
+    _details(*_rates("signatures_made", "signed"), *_rates("signatures_verified", "verified")),
 )
 
 
@@ -98,19 +130,19 @@ def _causes(records: Iterable[Record]) -> list[Figure]:
     ]
 
 
-def by_topic(records: Iterable[Record]) -> list[list[Figure]]:
+def by_topic(records: Iterable[Record], *, with_details: bool = True) -> list[list[Figure]]:
     """The figures that at least one run measured, in groups that each suit one table."""
     records = list(records)
     topics = (
         [figure for figure in topic if any(figure.of(record) is not None for record in records)]
         for topic in ((*_WRITES, *refusals(records)), *_OTHER_TOPICS, _causes(records))
     )
-    return [topic for topic in topics if topic]
+    return [topic for topic in topics if topic and (with_details or not topic[0].is_detail)]
 
 
-def figures_in(records: Iterable[Record]) -> list[Figure]:
+def figures_in(records: Iterable[Record], *, with_details: bool = True) -> list[Figure]:
     """The figures that at least one run measured."""
-    return [figure for topic in by_topic(records) for figure in topic]
+    return [figure for topic in by_topic(records, with_details=with_details) for figure in topic]
 
 
 def values_of(record: Record) -> dict[str, float]:

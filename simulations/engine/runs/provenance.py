@@ -14,7 +14,7 @@ from typing import Final
 import hive
 
 ROOT: Final = Path(__file__).resolve().parents[3]
-VERSIONS: Final = ("msgpack", "numpy", "pynacl", "cryptography", "numba", "dask")
+VERSIONS: Final = ("msgpack", "numpy", "pynacl", "cryptography", "dask")
 UNKNOWN: Final = "not recorded"
 
 

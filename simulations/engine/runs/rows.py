@@ -18,7 +18,7 @@ from typing import Any, Final
 from hive.errors import ConfigError
 
 from .figures import values_of
-from .provenance import UNKNOWN, origin
+from .provenance import UNKNOWN
 from .statistics import Curve, Interval, interval
 
 SWEEP: Final = "sweep"
@@ -41,16 +41,6 @@ FRACTIONS: Final = (
 
 _ROW_PREFIXES: Final = (b'{"experiment": ', b'{"scenario": ')
 """The prefixes with which a row's line can start."""
-
-_SETTING_KEYS: Final = (
-    "seed",
-    "peer_count",
-    "peers_at_once",
-    "cell_size",
-    "seconds",
-    "worker_count",
-)
-"""The keys of a run's report that repeat its settings, and so are not figures."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -201,24 +191,6 @@ def read_file(path: Path) -> Iterator[Result]:
 
 def _refuse_constant(name: str) -> float:
     raise ValueError(f"{name} is not a finite number")
-
-
-def keep_run(path: Path, experiment: str, settings: Settings, report: Mapping[str, Any]) -> None:
-    """Appends a run to a results file. The report's numbers become the row's figures."""
-    figures = {
-        key: value
-        for key, value in report.items()
-        if isinstance(value, int | float) and key not in _SETTING_KEYS
-    }
-    row = {
-        "experiment": experiment,
-        "settings": settings,
-        "seed": report["seed"],
-        "figures": figures,
-        **{key: value for key, value in report.items() if isinstance(value, str)},
-        "origin": origin(),
-    }
-    keep_row(path, row)
 
 
 def keep_row(path: Path, row: Mapping[str, Any]) -> None:

@@ -8,10 +8,9 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Final, Self
+from typing import Final
 
 Curve = list[list[float]]
-Plain = tuple[float, list[tuple[int, int]]]
 
 RELATIVE_ERROR: Final = 0.01
 _GROWTH: Final = math.log((1 + RELATIVE_ERROR) / (1 - RELATIVE_ERROR))
@@ -49,26 +48,6 @@ class Quantiles:
         self._buckets[bucket] = self._buckets.get(bucket, 0) + 1
         self._highest = max(self._highest, value)
         self.count += 1
-
-    def merge(self, other: Quantiles) -> None:
-        """Adds the values of another sketch."""
-        for bucket, count in other._buckets.items():
-            self._buckets[bucket] = self._buckets.get(bucket, 0) + count
-        self._highest = max(self._highest, other._highest)
-        self.count += other.count
-
-    def to_plain(self) -> Plain:
-        """The highest value, then buckets with their counts, for a row of JSON."""
-        return self._highest, sorted(self._buckets.items())
-
-    @classmethod
-    def from_plain(cls, plain: Plain) -> Self:
-        """Rebuilds a sketch from the result of `to_plain`."""
-        found = cls()
-        found._highest, buckets = plain
-        found._buckets = dict(buckets)
-        found.count = sum(found._buckets.values())
-        return found
 
     def at(self, share: float) -> float:
         """The quantile at `share`, from 0 to 1. An empty sketch gives 0."""

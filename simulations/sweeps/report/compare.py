@@ -13,7 +13,7 @@ from typing import Any, Final
 from ...engine.runs.rows import Result, Results, figure
 from ...engine.runs.statistics import Interval
 
-MACHINE_FIGURES: Final = re.compile("cpu|wall_s|compile_s|rss|resident|peak|bytes_per_node")
+MACHINE_FIGURES: Final = re.compile("cpu|wall_s|rss|resident|peak_bytes|bytes_per_node")
 """Matches the names of figures that depend on the machine that ran the simulation."""
 
 BROKEN: Final = "violations"

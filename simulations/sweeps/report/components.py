@@ -22,8 +22,8 @@ SPREAD = (
     "gives none."
 )
 WITH_SECTIONS = (
-    *(SWEEP, "mutants", "dissemination", "detection", "false-positives", "scaling", "fleet"),
-    *("kernel", "lookups", "partition", "churn", "engine"),
+    *(SWEEP, "mutants", "dissemination", "detection", "false-positives", "scaling"),
+    *("lookups", "partition", "churn", "engine"),
 )
 """Experiments that have a section of their own."""
 COSTS = ("events", "cpu_s", "wall_s", "events_per_cpu_s")

@@ -11,7 +11,7 @@ from typing import Final
 from hive.errors import ConfigError
 
 from ...engine.runs.rows import DAMAGE, DAMAGE_HINT, NO_ROWS_HINT, Results, rows_below
-from . import components, kernels, scaling, sweeps, timelines, worlds, years
+from . import components, links, scaling, sweeps, timelines, worlds, years
 from .files import CSV_NAMES, PLOTS_FOLDER, REPORT_NAMES, OtherFiles, other_files
 from .pages import Section, Table, counted, html_page, markdown_page, seed_list
 from .plots import title_of
@@ -20,9 +20,10 @@ from .sweep_groups import groups_of
 
 TITLE: Final = "Simulation results"
 SECTIONS: Final = (
-    worlds.promises,
     sweeps.sweeps,
     timelines.timelines,
+    links.links,
+    worlds.promises,
     worlds.mutants,
     components.dissemination,
     components.detection,
@@ -30,8 +31,6 @@ SECTIONS: Final = (
     components.heat,
     scaling.scaling,
     years.growth,
-    kernels.membership_kernel,
-    kernels.dissemination_kernel,
     components.lookups,
     worlds.partition,
     worlds.churn,

@@ -1,6 +1,6 @@
 """Summarises the files of a results folder that hold no result rows.
 
-Saved `--json` output of `run`, `sweep`, `fleet` and `hive bench` gets one line each. Every other
+Saved `--json` output of `run`, `sweep` and `hive bench` gets one line each. Every other
 file is listed as not shown, with the reason.
 """
 
@@ -9,16 +9,15 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
 from hive.errors import ConfigError
 
-from ...engine.measurements import text_rows
+from ...engine.measurement_text import sample_text, text_rows
 from ...engine.runs.rows import DAMAGE, DAMAGE_HINT, files_of, holds_rows, torn_line
 from ...engine.runs.statistics import number
-from ...fleet.report import FleetReport
 from .pages import counted
 
 REPORT_NAMES: Final = ("report.html", "report.md")
@@ -112,8 +111,10 @@ def _run(documents: Sequence[Document]) -> tuple[str, str]:
         f"Scenario {run['scenario']}, seed {run['seed']}: {counted(checked, 'guarantee')} checked "
         f"in {run['virtual_us'] / 1e6:,.0f} virtual seconds."
     )
+    if sample := sample_text(run.get("shape", {})):
+        result += f" {sample}"
     for label, text in text_rows(run.get("measurements", {})):
-        result += f" {label.capitalize()}: {text}."
+        result += f" {label.strip().capitalize()}: {text}."
     return _with_coverage(run, result, [violations_text(run["violations"])])
 
 
@@ -146,24 +147,6 @@ def _with_coverage(saved: Document, result: str, failures: Sequence[str]) -> tup
         else:
             result += f" Never exercised: {missed}."
     return result, "; ".join(filter(None, failures))
-
-
-def _fleet(documents: Sequence[Document]) -> tuple[str, str]:
-    (saved,) = documents
-    names = {each.name for each in fields(FleetReport)}
-    fleet = FleetReport(**{key: value for key, value in saved.items() if key in names})
-    cells = "isolated" if fleet.is_apart else "connected"
-    result = f"{fleet.peer_count:,} peers in {cells} cells for {fleet.seconds} virtual seconds."
-    if fleet.delivered_count:
-        result += f" Delivery within a cell: {number(fleet.delivery_p99_ms)} ms (p99)."
-    if fleet.across_count:
-        result += f" Across cells: {number(fleet.across_p99_ms)} ms (p99)."
-    failure = (
-        f"{fleet.written_count} of {fleet.author_count} deltas written, {fleet.missed_count} "
-        f"deliveries missed, {fleet.formed_ring_count} of {fleet.ring_count} rings formed, "
-        f"{counted(fleet.false_death_count, 'false death')}"
-    )
-    return result, "" if fleet.is_good else failure
 
 
 def _levels(documents: Sequence[Document]) -> tuple[str, str]:
@@ -202,7 +185,6 @@ def _among_memories(documents: Sequence[Document]) -> tuple[str, str]:
 _KINDS: Final[tuple[tuple[set[str], str, Callable[[Sequence[Document]], tuple[str, str]]], ...]] = (
     ({"scenario", "seed", "violations"}, "hive simulate run", _run),
     ({"rows", "findings"}, "hive simulate sweep", _sweep),
-    ({"peer_count", "is_apart"}, "hive simulate fleet", _fleet),
     ({"real", "peers", "fleet"}, "pytest tests/network/test_levels.py", _levels),
     ({"goal_met"}, "hive bench", _benchmark),
     ({"stream_count", "topic_count"}, "python tests/measurements/watch_cost.py", _watch_cost),

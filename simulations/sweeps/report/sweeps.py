@@ -9,7 +9,7 @@ from hive.batches import batched
 
 from ...engine.runs.figures import Figure, figures_in
 from ...engine.runs.rows import Results
-from ..by_setting import COLUMNS, measurement_tables, records_of
+from ..by_setting import COLUMNS, comparison, measurement_tables, records_of, sample_notes
 from .pages import Section, Table, counted
 from .plots import COLOURS, ERROR_BARS, Chart, Series, plots_of
 from .sweep_groups import Group, groups_of, is_number
@@ -17,7 +17,8 @@ from .sweep_groups import Group, groups_of, is_number
 SWEEP_COMMAND: Final = "hive simulate sweep correctness --seeds 0:200 --to DIR"
 PLOTTED: Final = (
     *("writes_refused", "delivery_p50_ms", "delivery_p99_ms", "never_delivered", "converged_s"),
-    *("node_bytes_per_s", "busiest_bytes_per_s", "node_signatures_verified_per_s"),
+    *("catch_up_max_s", "node_bytes_per_s", "busiest_bytes_per_s"),
+    *("peak_sent_per_s", "peak_received_per_s", "node_signatures_verified_per_s"),
 )
 
 
@@ -28,9 +29,13 @@ def sweeps(results: Results) -> Section:
     runs = counted(sum(len(group.summary.seeds) for group in groups), "run")
     lines = [[group.rows[0].label, *group.summary.cells()] for group in groups]
     tables, plots = [Table(["settings", *COLUMNS], lines)], []
+    findings = [f"{failed} of {runs} failed, over {counted(len(groups), 'setting')}."]
     for grid in _grids(groups):
-        measured = measurement_tables([group.summary for group in grid])
-        tables += [Table(head, rows) for head, *rows in measured]
+        summaries = [group.summary for group in grid]
+        tables += [Table(head, rows) for head, *rows in measurement_tables(summaries)]
+        findings += sample_notes(summaries)
+        if compared := comparison(summaries):
+            findings.append(f"In {grid[0].scenario}: {'; '.join(compared)}.")
         plots += plots_of(*_charts(grid))
     return Section(
         title="Sweeps",
@@ -39,7 +44,7 @@ def sweeps(results: Results) -> Section:
         "the total of all nodes; signed and verified count signatures.",
         command=SWEEP_COMMAND,
         used=[row for group in groups for row in group.rows],
-        headline=f"{failed} of {runs} failed, over {counted(len(groups), 'setting')}.",
+        headline=" ".join(findings),
         plots=plots,
         tables=tables,
     )

@@ -9,16 +9,16 @@ from itertools import cycle
 from statistics import median_low
 from typing import Final
 
+from ...engine.measurement_text import fault_texts, span_text
 from ...engine.runs.figures import ACCEPTED, NEVER_DELIVERED, Record, refusals
 from ...engine.runs.rows import Result, Results
-from ...engine.runs.statistics import number
 from .pages import Section, Table, counted, seed_list
 from .plots import BLOCKS, DOTS, Chart, Point, Series, stacked_svg
 from .sweep_groups import Group, groups_of
 from .sweeps import SWEEP_COMMAND
 
 TIMELINES_MAX: Final = 24
-_X_LABEL: Final = "virtual seconds after warm-up"
+X_LABEL: Final = "virtual seconds after warm-up"
 _BLACK: Final = 7
 _REFUSAL_COLOURS: Final = (1, 4, 3, 6, 2, 5)
 """Indexes into `COLOURS`, the warm ones first."""
@@ -92,7 +92,7 @@ def _svg(timeline: _Timeline) -> str:
     end_s = max(timeline.duration_s, max(timeline.intervals) + timeline.step_s)
     writes = Chart(
         title=timeline.title,
-        x_label=_X_LABEL,
+        x_label=X_LABEL,
         y_label="writes per second",
         series=_writes(timeline),
         bars=[(max(0, start), min(end, end_s), name) for start, end, name in timeline.faults],
@@ -100,7 +100,7 @@ def _svg(timeline: _Timeline) -> str:
     )
     delivery = Chart(
         title=f"Delivery to all holders ({seed_list(timeline.rows)})",
-        x_label=_X_LABEL,
+        x_label=X_LABEL,
         y_label="ms",
         series=[
             _delivery(timeline, "max_ms", max, "slowest write", colour=1),
@@ -163,21 +163,10 @@ def _refused_at(timeline: _Timeline) -> list[float]:
 
 
 def _table_line(timeline: _Timeline) -> list[str]:
-    spans: dict[str, list[str]] = {}
-    for start, end, name in timeline.faults:
-        spans.setdefault(name, []).append(_span_text(start, end))
-    faults = [
-        f"{name} ({times[0] if len(times) == 1 else counted(len(times), 'time')})"
-        for name, times in spans.items()
-    ]
     refused_at = _refused_at(timeline)
     return [
         timeline.rows[0].label,
         seed_list(timeline.rows),
-        ", ".join(faults) or "none",
-        _span_text(refused_at[0], refused_at[-1] + timeline.step_s) if refused_at else "none",
+        ", ".join(fault_texts(timeline.rows[0].plain["measurements"])) or "none",
+        span_text(refused_at[0], refused_at[-1] + timeline.step_s) if refused_at else "none",
     ]
-
-
-def _span_text(start_s: float, end_s: float) -> str:
-    return f"{number(start_s)}–{number(end_s)} s" if end_s > start_s else f"{number(start_s)} s"

@@ -82,7 +82,7 @@ def test_an_unknown_setting_is_refused(tiny: Path) -> None:
 
 
 def test_a_cell_larger_than_the_fleet_is_reported_if_it_was_typed() -> None:
-    line = ("fleet", "--peers", 2, "--seconds", 1, "--workers", 1)
+    line = ("fleet", "--peers", 2, "--estimate")
     assert "acts as --cell 2" in simulate(*line, "--cell", 9).stderr
     assert "--cell" not in simulate(*line).stderr
 

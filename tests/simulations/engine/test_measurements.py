@@ -1,5 +1,6 @@
 from hive.wire.clock import SECOND_US
-from simulations.engine.measurements import Measurements, WriteResult, text_rows
+from simulations.engine.measurement_text import text_rows
+from simulations.engine.measurements import Measurements, WriteResult
 from simulations.sweeps.scenario import parse
 from simulations.sweeps.trial import case_of, run
 from tests.simulations.sweeps.helpers import THREE

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from simulations.engine.calibration import measure
-from simulations.engine.scheduler import Engine, Item, digest_of
+from simulations.engine.scheduler import Engine
 
 Seen = tuple[int, int, int, str]
 
@@ -66,9 +66,6 @@ def test_the_calendar_queue_orders_events_like_a_heap(
         recorder.engine.post(*event)
         heap.post(*event)
     for end in [*sorted(ends), 10_000]:
-        assert (recorder.engine.next_us is None) == (not heap.heap)
-        if heap.heap:
-            assert recorder.engine.next_us == heap.heap[0][0]
         assert recorder.engine.pending_count == len(heap.heap)
         recorder.engine.run(end)
         heap.run(end)
@@ -107,42 +104,6 @@ def test_the_digest_depends_on_order_time_source_and_mark() -> None:
     assert digest(*told) == digest(*told)
     others = [[(5, 1, 2, 1), told[1]], [(4, 1, 2, 0), told[1]], [(5, 1, 0, 0), told[1]], told[:1]]
     assert digest(*told) not in [digest(*other) for other in others]
-
-
-def test_two_engines_that_share_the_entities_give_the_same_history() -> None:
-    """Each engine owns every second entity, and they exchange events between windows."""
-    lookahead_us, end_us, count = 50, 5_000, 6
-
-    def world(owned: tuple[int, ...]) -> tuple[Engine, list[Item]]:
-        crossing: list[Item] = []
-
-        def deliver(destination: int, source: int, event: int) -> None:
-            if event:
-                other = (destination * 5 + event) % count
-                away = 0 if other == destination else lookahead_us + event % 7
-                if other in owned:
-                    engine.post(away, other, destination, event - 1, event)
-                else:
-                    engine.post_away(away, other, destination, event - 1, crossing, event)
-
-        engine = Engine(deliver, count)
-        for entity in owned:
-            engine.post(entity, entity, entity, 90 + entity)
-        return engine, crossing
-
-    whole, _ = world(tuple(range(count)))
-    whole.run(end_us)
-    halves = [world((0, 2, 4)), world((1, 3, 5))]
-    for window in range(0, end_us, lookahead_us):
-        for engine, _ in halves:
-            engine.run(window + lookahead_us)
-        for (_, crossing), (other, _) in zip(halves, reversed(halves), strict=True):
-            for item in crossing:
-                other.accept(item)
-            crossing.clear()
-    traces = [halves[entity % 2][0].traces[entity] for entity in range(count)]
-    assert whole.event_count == sum(engine.event_count for engine, _ in halves) > 400
-    assert digest_of(traces) == whole.digest()
 
 
 def test_an_event_that_raises_is_counted_and_leaves_the_rest() -> None:

@@ -31,6 +31,9 @@ for_s = 6
 """
 
 
+pytestmark = pytest.mark.integration  # the tests share two runs
+
+
 @cache
 def measured(memory_bytes):
     outcome = run(case_of(parse(SCENARIO.format(memory_bytes=memory_bytes), "six"), 0))

@@ -7,7 +7,7 @@ from click.testing import CliRunner
 
 from cli.main import main
 from hive.errors import ConfigError
-from simulations.engine.measurements import text_rows
+from simulations.engine.measurement_text import text_rows
 from simulations.engine.runs.figures import figures_in
 from simulations.sweeps import estimates
 from simulations.sweeps.scenario import load, with_settings
@@ -119,11 +119,7 @@ def test_an_estimate_grows_with_the_run_and_workers_trade_memory_for_time():
     [
         ("run consortium --set nodes=200", "sweeps.trial.run"),
         ("sweep shapes --seeds 0:600 --workers 1", "sweeps.sweep.engine_of"),
-        ("fleet --peers 2000 --seconds 600", "fleet.runner.run_fleet"),
-        (
-            "kernel dissemination --peers 1000000",
-            "sweeps.experiments.dissemination_kernel.run_trees_twin",
-        ),
+        ("fleet --peers 2000 --seconds 600", "sweeps.trial.run"),
     ],
 )
 def test_a_long_simulation_is_estimated_before_it_starts(monkeypatch, words, runner):

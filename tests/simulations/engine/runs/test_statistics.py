@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import json
 import math
 
 import pytest
@@ -15,20 +14,9 @@ from simulations.engine.runs.statistics import (
 )
 
 
-def test_a_kept_sketch_is_the_sketch() -> None:
-    sketch = Quantiles(value * value % 90_001 for value in range(3_000))
-    again = Quantiles.from_plain(json.loads(json.dumps(sketch.to_plain())))
-    assert again.to_plain() == sketch.to_plain()
-    assert again.count == 3_000
-    assert [again.at(share) for share in (0.1, 0.5, 1)] == [
-        sketch.at(share) for share in (0.1, 0.5, 1)
-    ]
-
-
 def test_streamed_quantiles_are_within_one_percent_of_sorted_ones() -> None:
     values = [1.0 + (n * 7_919) % 100_003 for n in range(5_000)]
-    sketch, ordered = Quantiles(values[:2_000]), sorted(values)
-    sketch.merge(Quantiles(values[2_000:]))
+    sketch, ordered = Quantiles(values), sorted(values)
     for share in SHARES:
         exact = ordered[max(1, math.ceil(share * len(ordered))) - 1]
         assert abs(sketch.at(share) - exact) <= 0.0101 * exact

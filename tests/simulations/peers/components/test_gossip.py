@@ -19,8 +19,6 @@ from simulations.peers.components.gossip_figures import (
     populated,
     warm,
 )
-from simulations.peers.components.gossip_trace import TreesWorld
-from simulations.peers.components.overlay import OverlayConfig
 
 pytestmark = pytest.mark.slow
 
@@ -100,14 +98,16 @@ def test_a_newcomer_has_not_waited_for_what_was_written_before_it_came() -> None
 
 
 def test_bursts_leave_a_tree_as_it_is() -> None:
-    config = OverlayConfig(peer_count=100, delta_count=60, at_once=20)
-    world = TreesWorld(config, bytes(7) + b"\2")
-    world.engine.run(config.warm_us)  # the first delta's grafts build the tree
+    world = populated(one_site(), 60, SEED)
+    warm(world)
     built = [node.machine.tree.counts.grafts for node in world.nodes]
-    world.run()
-    assert all(len(node.arrived) == config.written_count for node in world.nodes)
+    ids = []
+    for burst in range(3):
+        for author in range(20):
+            ids += world.publish(burst * 20 + author)
+        world.run(1)
+    assert world.missed(ids) == 0
     assert [node.machine.tree.counts.grafts for node in world.nodes] == built
-    assert set(world.copies[config.warm_count :]) == {config.peer_count - 1}
 
 
 class PartedWorld(GossipWorld):

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from simulations.engine.runs.rows import Result, Results, figure, read
-from simulations.sweeps.report import components, kernels, scaling, sweeps, worlds
+from simulations.sweeps.report import components, sweeps, worlds
 from simulations.sweeps.report.document import report, report_of
 from simulations.sweeps.report.plots import DASHED, Chart, Series, plots_of
 from tests.support.simulations.mutants import MUTANTS
@@ -44,12 +44,10 @@ def test_the_committed_results_are_reported_and_no_file_is_dropped(tmp_path: Pat
 
 def test_saved_output_is_summarised_and_its_failures_open_the_report(tiny: Path) -> None:
     run = json.loads(simulate("run", tiny, "--case", "case.json", "--json").stdout)
-    fleet = json.loads(simulate("fleet", "--peers", 2, "--seconds", 1, "--json").stdout)
     sweep = {"rows": 9, "fault_classes": 1, "converged_s": {}, "is_whole": True}
     for name, document in {
         "good.json": run,
         "bad.json": {**run, "violations": [{"promise": "P9"}] * 2},
-        "fleet.json": {**fleet, "false_death_count": 3},
         "sweep.json": {**sweep, "findings": [{}]},
         "other.json": [1],
     }.items():
@@ -57,10 +55,9 @@ def test_saved_output_is_summarised_and_its_failures_open_the_report(tiny: Path)
     Path("bench.jsonl").write_text('{"goal_met": true}\n{"goal_met": false}\n')
     Path("empty.json").touch()
     made = report(Path())
-    bad, bench, fleet_failure, sweep_failure = made.failures
+    bad, bench, sweep_failure = made.failures
     assert bad == "bad.json: 2 violations of P9"
     assert bench == "bench.jsonl: goal missed in 1 of 2 runs"
-    assert fleet_failure.endswith("3 false deaths")
     assert sweep_failure == "sweep.json: 1 failed run"
     assert made.html.index(bad) < made.html.index("<table>")
     assert re.search(r"(?m)^\| good.json \|.*\| passed \|$", made.markdown)
@@ -77,13 +74,11 @@ def test_failures_in_rows_open_the_report() -> None:
         ran("churn", {"violations": [{"promise": "P8", "text": "lost"}]}),
         ran("engine", {"died": -9}),
         ran("mutants", {"mutants": {"bug": "P1"}}, mutant="bug"),
-        ran("kernel", {"real_digest": "b"}, machine="membership", peers=9),
     ]
     assert report_of(Results(rows)).failures == (
         "1 violation of P8",
         "A worker died in 1 run",
         "Mutant not caught: bug",
-        "Kernel history differs from the real code: machine membership, peers 9",
     )
 
 
@@ -144,18 +139,9 @@ def test_a_plot_without_measured_values_is_left_out() -> None:
     assert "<svg" not in report_of(zeros).html
 
 
-def test_a_detection_time_is_not_shown_for_a_run_without_crashes() -> None:
-    rows = rows_of("kernel", "detection_p50_ms", 0, machine="membership", peers=9)
-    assert kernels.membership_kernel(Results(rows)).tables[0].rows[0][1] == "–"
-
-
-def test_a_fleet_shows_delivery_to_other_cells_apart_from_delivery_within_one():
-    figures = {"delivery_p99_ms": 0.725, "across_p99_ms": 1808}
-    row = Result(experiment="fleet", settings={"peers": 30}, seed=0, figures=figures)
-    (table,) = scaling.scaling(Results([row])).tables
-    shown = dict(zip(table.head, table.rows[0], strict=True))
-    assert shown["p99 delivery time to other cells, ms"] == "1,808"
-    assert shown["p99 delivery time within a cell, ms"] == "0.725"
+def test_rows_of_a_command_that_no_longer_exists_are_still_shown() -> None:
+    rows = rows_of("kernel", "detection_p50_ms", 4_321, machine="membership", peers=9)
+    assert "4,321" in report_of(Results(rows)).markdown
 
 
 def test_an_experiment_without_its_own_section_still_shows_its_figures() -> None:

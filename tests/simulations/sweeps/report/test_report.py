@@ -6,15 +6,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from click.testing import CliRunner
 
-from cli.main import main
 from simulations.engine.runs.rows import Results, read
 from simulations.sweeps.experiments.catalogue import EXPERIMENTS, tasks_of, work
 from simulations.sweeps.report.document import SECTIONS, report, report_of
-from simulations.sweeps.report.scaling import scaling
 from tests.measurements.mutant_rows import measure as measure_mutants
-from tests.simulations.sweeps.report.helpers import row, simulate, write
+from tests.simulations.sweeps.report.helpers import row, write
 
 RESULTS = Path(__file__).resolve().parents[4] / "simulations" / "results"
 
@@ -27,9 +24,6 @@ def test_a_report_without_rows_says_which_command_makes_each_figure_and_invents_
     assert "<svg" not in made.html
 
 
-KERNELS = (["kernel", "membership"], ["kernel", "dissemination"])
-
-
 def test_every_command_that_a_report_names_exists() -> None:
     known = {experiment.name for experiment in EXPERIMENTS}
     for section in report_of(Results(())).empty:
@@ -37,7 +31,7 @@ def test_every_command_that_a_report_names_exists() -> None:
         if words[2] == "measure":
             assert words[3] in known
         elif words[0] == "hive":
-            assert words[2:4] in (["sweep", "correctness"], ["sweep", "decade"], *KERNELS)
+            assert words[2:4] in (["sweep", "correctness"], ["sweep", "decade"])
 
 
 def sweep_row(seed: int, **more: Any) -> dict[str, Any]:
@@ -119,8 +113,8 @@ def test_a_row_of_a_mutant_says_what_it_broke(tmp_path: Path) -> None:
 
 def test_a_report_names_machine_versions_commit_seeds_and_intervals(tmp_path: Path) -> None:
     rows = [row("scaling", n, {"p99 ms": 20.0 + n, "cpu_s": 1}, nodes=100) for n in range(3)]
-    kernel = row("kernel", 0, {"peak_bytes": 30e6}, machine="membership", peers=100_000)
-    made = report_of(read(write(tmp_path, *rows, kernel)))
+    large = row("scaling", 0, {"rss_bytes": 30e6}, nodes=10_000)
+    made = report_of(read(write(tmp_path, *rows, large)))
     assert "machine: two cores; versions: CPython 3.11; commit: abc" in made.markdown
     assert "21 [18.5, 23.5]" in made.markdown
     assert "| – | – | 30 | – |" in made.markdown
@@ -128,41 +122,6 @@ def test_a_report_names_machine_versions_commit_seeds_and_intervals(tmp_path: Pa
     for forbidden in ("<script", "http-equiv", "src=", "@import", "url("):
         assert forbidden not in made.html
     assert made.html.count("href=") == made.html.count('href="#')
-
-
-@pytest.mark.slow  # compiles a kernel
-@pytest.mark.release
-def test_fleets_and_kernels_write_rows_that_the_plot_of_scaling_shows(tmp_path: Path) -> None:
-    small = ("--peers", "40", "--cell", "20", "--seconds", "3", "--workers", "1")
-    for command in (["fleet"], ["kernel", "membership"]):
-        rows = ["--rows", str(tmp_path / f"{command[0]}.jsonl")]
-        done = CliRunner().invoke(main, ["simulate", *command, *small, *rows])
-        assert done.exit_code == 0, done.output
-    found = read(tmp_path)
-    assert [(each.experiment, each.settings["peers"]) for each in found.rows] == [
-        ("fleet", 40),
-        ("kernel", 40),
-    ]
-    section = scaling(found)
-    assert [line[0] for line in section.tables[0].rows] == [
-        "full peers, real code",
-        "membership, compiled kernel",
-    ]
-    (memory,) = (plot for plot in section.plots if "Peak memory" in plot)
-    assert "full peers, real code" in memory
-    assert "membership, compiled kernel" in memory
-
-
-@pytest.mark.slow  # compiles a kernel
-@pytest.mark.release
-def test_runs_with_different_histories_get_separate_rows(tmp_path: Path) -> None:
-    fleet = ("fleet", "--peers", 40, "--cell", 20, "--seconds", 2)
-    trees = ("kernel", "dissemination", "--peers", 20, "--deltas", 2, "--authors", 2)
-    for command, other in ((fleet, ("--apart", 20)), (trees, ("--every-ms", 10))):
-        for more in ((), other):
-            done = simulate(*command, *more, "--rows", tmp_path / "rows.jsonl")
-            assert done.exit_code == 0, done.output
-    assert len(read(tmp_path).rows) == 4
 
 
 SMALL: dict[str, dict[str, list[str]]] = {
