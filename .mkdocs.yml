@@ -85,6 +85,7 @@ nav:
       - simulate/write.md
       - simulate/sweep.md
       - simulate/sizes.md
+      - simulate/large.md
   - Reference:
       - reference/cli.md
       - reference/api.md

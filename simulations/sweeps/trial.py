@@ -92,7 +92,7 @@ from .healing import Healing
 from .line_numbers import line_of
 from .repairs import Scans
 from .revocations import PartialViewRevocations
-from .scenario import SCENARIOS, Scenario, WorldConfig, of_plain, to_plain
+from .scenario import SCENARIOS, Scenario, of_plain, to_plain
 from .shapes import org_numbers, places, shape_of, with_drawn_shape, with_small_dht
 
 CASE_VERSION: Final = 1
@@ -173,10 +173,13 @@ def parse_case(text: str) -> Case:
         if not isinstance(data["seed"], int) or not 0 <= data["seed"] < SEED_END:
             line = line_of(text, "", "seed")
             raise ConfigError(f"line {line}: {data['seed']!r} is not a valid seed", hint=_SEED_HINT)
+        scenario = _with_table(scenario, data, text)
+        faults = _each(text, data, "faults", fault_data.parse, scenario)
+        _require_runnable_cells(scenario, data["seed"], faults)
         return Case(
-            scenario=_with_table(scenario, data, text),
+            scenario=scenario,
             seed=data["seed"],
-            faults=_each(text, data, "faults", fault_data.parse, scenario),
+            faults=faults,
             deeds=_each(text, data, "deeds", deed_data.parse, scenario),
             script=parse_script(
                 data["script"],
@@ -263,8 +266,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     planted += region_loss(scenario.agents, scope, seed)
     planted += planned_faults(key, scenario.events, scope, world.orgs)
     faults = (*draw_faults(key, scenario.chances_ppm, scope), *planted)
-    if world.level == "fleet":
-        _require_runnable_cells(world, scope, faults)
+    _require_runnable_cells(scenario, seed, faults)
     deeds = draw_user_actions(
         key,
         scenario.users,
@@ -280,8 +282,12 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     return Case(scenario=scenario, seed=seed, faults=faults, deeds=deeds)
 
 
-def _require_runnable_cells(world: WorldConfig, scope: FaultScope, faults: Sequence[Fault]) -> None:
-    placed = [scope.topology.place(number) for number in range(world.nodes)]
+def _require_runnable_cells(scenario: Scenario, seed: int, faults: Sequence[Fault]) -> None:
+    """Raises `ConfigError` if a fleet's cell is too large, or a fault needs an absent node."""
+    world = scenario.world
+    if world.level != "fleet":
+        return
+    placed = places(world, _key(seed), topology_of(scenario, seed))
     require_cell_sizes(placed)
     if world.partial_cell_count:
         partial_cells(placed, world.whole_cells, faults)

@@ -159,7 +159,7 @@ def test_a_saved_case_returns_whole_and_is_refused_if_edited_to_need_an_absent_n
     saved = case(shared_percent="100")
     assert parse_case(saved.to_json()) == saved
     with pytest.raises(ConfigError, match="it hits 1 of the 12 nodes"):
-        Trial(replace(saved, faults=saved.faults[-1:]))
+        parse_case(replace(saved, faults=saved.faults[-1:]).to_json())
     absent = min(set(range(72)) - {int(name[5:]) for name in names(Trial(saved).world.nodes)})
     with pytest.raises(ConfigError, match=f"revocation at node {absent}, which is not run"):
         Trial(replace(saved, deeds=(Revoke(at_us=0, node=0, of=absent),)))
