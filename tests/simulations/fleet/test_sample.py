@@ -90,7 +90,8 @@ def test_the_nodes_that_run_stand_for_all():
             assert node.counterpart is None
             continue
         counterpart = nodes[node.counterpart].identity.name
-        assert node.weight == 1 and counterpart in names(whole_cell)
+        assert node.weight == 1
+        assert counterpart in names(whole_cell)
         assert (node.identity.name in elected) == (counterpart in elected)
 
 
@@ -111,7 +112,9 @@ def test_super_peers_carry_the_shared_writes_of_any_organisation():
     carriers = {trial.world.nodes[deed.node].identity.name for deed in writes if deed.agent_index}
     elected = names(node for cell in cells for node in super_peers(cell))
     issuers = names(node for node in trial.world.nodes if node.identity.is_issuer)
-    assert len(writes) == 40 and carriers and carriers <= elected | issuers
+    assert len(writes) == 40
+    assert carriers
+    assert carriers <= elected | issuers
 
 
 def test_an_outage_stops_exactly_the_running_nodes_of_its_region():
@@ -178,4 +181,6 @@ def test_root_holders_default_to_one_and_an_older_case_keeps_all():
 @pytest.mark.skipif(not FIVE_REGIONS.exists(), reason="../shared is absent")
 def test_ten_thousand_nodes_in_five_regions_need_about_five_hundred():
     sizes = sorted(map(len, cells_of(Trial(case_of(load(str(FIVE_REGIONS)), 0))).values()))
-    assert len(sizes) == 80 and sizes[-1] > 120 and sizes[-2] <= 6
+    assert len(sizes) == 80
+    assert sizes[-1] > 120
+    assert sizes[-2] <= 6
