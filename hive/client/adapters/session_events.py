@@ -102,7 +102,8 @@ class SessionEvents:
         self._put_absent({id: self._prefix + id for id in events}, events)
         stored = self._stored(events.keys())
         holders = {id: self._items.get(self._prefix + id) for id in events if id not in stored}
-        taken = [id for id, holder in holders.items() if holder and _is_event(holder)]
+        # A listing may lack an event of this session that still waits in the outbox.
+        taken = [id for id, x in holders.items() if x and _is_event(x) and not self._is_own(x)]
         if taken:
             self._put_absent({id: self._second_key(id) for id in taken}, events)
 
