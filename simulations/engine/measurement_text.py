@@ -7,8 +7,9 @@ from itertools import islice
 from typing import Any, Final
 
 from .link_usage import ALL, DIRECTIONS, ROLES
-from .measurements import CAUSES, PER_NODE, SCOPES
+from .measurements import CAUSES, PER_NODE
 from .runs.statistics import number
+from .scopes import SCOPES
 
 KINDS_SHOWN: Final = 5
 LINK_HEADINGS: Final = ("nodes", "mean sent", "peak sent", "mean received", "peak received")

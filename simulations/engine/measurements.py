@@ -15,14 +15,11 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US
 
 from .link_usage import ALL, LinkUsage
 from .runs.statistics import percentile
+from .scopes import SCOPES
 
 INTERVAL_COUNT_MAX: Final = 60
 NODE_DOWN: Final = "node_down"
 """The reason for a write whose node was not running, or stopped before it answered."""
-PRIVATE: Final = "private"
-SHARED: Final = "shared"
-SCOPES: Final = (PRIVATE, SHARED)
-"""A private write goes to a namespace of the writer's own organisation."""
 CAUSES: Final = {
     "revoked": "a revocation of its author or node cut it off",
     "copies_lost": "every copy was lost first, with its disk or node",

@@ -15,13 +15,12 @@ from hive.wire.ids import DeltaId, PeerId
 
 from ..engine.measurements import (
     NODE_DOWN,
-    PRIVATE,
-    SHARED,
     FaultSpan,
     Measurements,
     NodeSample,
     RevocationResult,
 )
+from ..engine.scopes import PRIVATE, SHARED
 from ..engine.write_tracker import TrackedWrite, WriteTracker
 from .invariants.guarantees import Guarantees
 from .link_meter import LinkMeter

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from ..link_usage import ALL, DIRECTIONS, ROLES
-from ..measurements import SCOPES
+from ..scopes import SCOPES
 from .statistics import Interval, interval
 
 Record = Mapping[str, Any]
