@@ -26,6 +26,7 @@ HARMLESS: dict[str, str] = {
     "cli/common/guesses.py:--skip": "not an option: it gets the hint `--offset`",
     "hive/api/graph/links.py:skipped": "part of a result, not a setting",
     "hive/api/calls/results.py:skipped": "part of a result, not a setting",
+    "hive/client/shapes.py:skipped": "part of a result, not a setting",
     "hive/protocol/discovery/queries.py:skip_pointers": PAGE,
     "hive/protocol/discovery/queries.py:skip_records": PAGE,
     "hive/protocol/discovery/messages.py:skip": PAGE,
