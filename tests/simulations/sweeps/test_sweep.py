@@ -120,7 +120,8 @@ class Broken(Trial):
 def test_a_failing_seed_prints_its_replay_command_and_is_shrunk(
     command: str, tiny: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for module in ("trial.Trial", "trial.run", "shrinking.run", "sweep.run"):
+    # `shrinking` comes first: if it were imported later, it would keep the patched `trial.run`.
+    for module in ("shrinking.run", "sweep.run", "trial.Trial", "trial.run"):
         judge: Any = Broken if module == "trial.Trial" else lambda case, **_: Broken(case).run()
         monkeypatch.setattr(f"simulations.sweeps.{module}", judge)
     monkeypatch.setattr(sweep, "engine_of", lambda *_: Here())
