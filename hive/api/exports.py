@@ -30,6 +30,7 @@ from hive.node.node import Node
 from hive.node.presentation.erased_scopes import has_content
 from hive.node.presentation.views import View, is_damaged, log_of
 from hive.protocol.ports import StoreReader, binding_forgets
+from hive.store.lmdb.store import LmdbStore
 from hive.wire.ids import DeltaId
 
 PAGE_COUNT: Final = 128
@@ -79,11 +80,11 @@ def part_of(reader: StoreReader, namespaces: Sequence[str], place: str = "") -> 
     return Part(tuple(found), "", damaged_count, tuple(forgets))
 
 
-def has_damage(reader: StoreReader, namespaces: Sequence[str]) -> bool:
+def has_damage(reader: LmdbStore, namespaces: Sequence[str]) -> bool:
     """Whether the disk has changed an entry in these namespaces. It reads their whole logs."""
     heads = (head for name in namespaces for head in reader.heads(name) if not is_read_log(head))
-    return any(
-        _intact_page(reader, head, first)[1]
+    return not all(
+        reader.is_slice_intact(head.chain, first, PAGE_COUNT)
         for head in heads
         for first in range(1, head.sequence + 1, PAGE_COUNT)
     )

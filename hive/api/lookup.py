@@ -39,8 +39,11 @@ async def lives_by_key(
 
 
 def current_in(call: Call, life: Life) -> Held | None:
-    """The delta of the current version, unless it was erased or damaged since `life` was read."""
-    held = call.get(life.current.id) if life.current else None
+    """The delta of the current version, unless it was erased or damaged since `life` was read.
+
+    It may lack its proof, so it cannot be exported.
+    """
+    held = call.get(life.current.id, with_proof=False) if life.current else None
     return held if held and call.node.retention.content(held) else None
 
 

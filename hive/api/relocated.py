@@ -31,9 +31,13 @@ async def copies_of(call: Call, held: Held) -> Copies | None:
 
 
 async def find_relocated(call: Call, id: str) -> Held:
-    """`Call.find`, for the entry that stands for the id where its memory now is."""
+    """`Call.find`, for the entry that stands for the id where its memory now is.
+
+    The result may lack its proof, so it cannot be exported.
+    """
     try:
-        named = call.node.relocator.returns.own_successor(_restored(call, call.find(id)))
+        found = _restored(call, call.find(id, with_proof=False))
+        named = call.node.relocator.returns.own_successor(found)
     except NotFound:
         original = _find_unseen(call, id)
         if original is None or not _is_reachable(call, found := await follow(call, original)):

@@ -54,8 +54,10 @@ _SCALARS: Final = frozenset((str, int, float, bool, type(None)))
 
 def stored(value: T, source: TextSource) -> T:
     """An equal value whose text knows its source. Numbers and empty strings stay as they are."""
-    marked: Stored
-    if isinstance(value, str) and value:
+    marked: Any
+    if isinstance(value, str):
+        if not value:
+            return value
         marked = StoredText(value)
     elif isinstance(value, dict):
         marked = StoredObject(value)
@@ -65,7 +67,7 @@ def stored(value: T, source: TextSource) -> T:
     else:
         return value
     marked.source = source
-    return cast("T", marked)
+    return marked  # type: ignore[no-any-return]
 
 
 def stored_fields(record: T, source: TextSource) -> T:
@@ -128,7 +130,11 @@ def emptied(value: object) -> object:
 def plain(value: Any) -> Any:
     """A copy of an answer with only built-in types, for a caller in this process."""
     if isinstance(value, dict):
-        return {name: x if type(x) in _SCALARS else plain(x) for name, x in value.items()}
+        copy = dict(value)
+        for name, item in value.items():
+            if type(item) not in _SCALARS:
+                copy[name] = str(item) if type(item) is StoredText else plain(item)
+        return copy
     if type(value) in (list, tuple):
         return type(value)(map(plain, value))
     return str(value) if isinstance(value, StoredText) else value

@@ -6,7 +6,7 @@ counts and id lookups are built on it, so that unreadable data looks the same as
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cache, cached_property, partial
 from itertools import islice
@@ -62,7 +62,6 @@ from hive.node.monitoring.refused_writes import agent_remedy
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
 from hive.node.outbox.reader import OutboxReader
-from hive.node.presentation.views import is_damaged
 from hive.node.storage.log_recency import LogRecency
 from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.model import CLIENT_CUSTODY
@@ -87,6 +86,9 @@ if TYPE_CHECKING:
     from hive.node.pool.table import Term
 
 PREFIX_MATCH_COUNT_MAX: Final = 256
+BATCH_COUNT: Final = 128
+BATCH_BYTES: Final = 512 * 1_024
+"""A batch of deltas ends at either limit, which bounds its memory and its time on the loop."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -552,16 +554,43 @@ class Call:
         """Hides other agents' queued writes, also from the operator."""
         self._outbox, self._reader = self._outbox._replace(shows_all=False), None
 
-    def get(self, id: bytes) -> Held | None:
+    def get(self, id: bytes, *, with_proof: bool = True) -> Held | None:
         """The delta with this id, if it is stored or queued, and readable."""
-        held = self.node.store.delta(DeltaId(id))
-        if held is None and (queued := self.memories.writes.get(id)):
-            return queued.held
-        if held and is_damaged(held.delta):
-            self.node.storage.scrubber.request(id)
-        if held is None or held.delta.header.kind == Kind.READS:
-            return None
-        return held if self.may_read(held.delta.header.namespace) else None
+        return next(iter(self._load([DeltaId(id)], with_proof=with_proof)[0]), None)
+
+    async def batches(
+        self, ids: Sequence[DeltaId], *, with_proof: bool = True
+    ) -> AsyncGenerator[list[Held], None]:
+        """What `get` finds for these ids, in order. Each batch is from one snapshot."""
+        start = 0
+        while start < len(ids):
+            if start:
+                await trio.lowlevel.checkpoint()
+            batch, count = self._load(ids[start : start + BATCH_COUNT], with_proof=with_proof)
+            start += count
+            if batch:
+                yield batch
+
+    def _load(self, ids: Sequence[DeltaId], *, with_proof: bool) -> tuple[list[Held], int]:
+        """The readable deltas among the first ids, and how many ids that covers."""
+        loaded = self.node.store.deltas(ids, BATCH_BYTES, with_proof=with_proof)
+        is_readable: dict[str, bool] = {}
+        found = []
+        for id, held in zip(ids, loaded, strict=False):
+            if held is None:
+                if queued := self.memories.writes.get(id):
+                    found.append(queued.held)
+                continue
+            if held.delta.is_damaged:
+                self.node.storage.scrubber.request(id)
+            header = held.delta.header
+            if header.kind == Kind.READS:
+                continue
+            if header.namespace not in is_readable:
+                is_readable[header.namespace] = self.may_read(header.namespace)
+            if is_readable[header.namespace]:
+                found.append(held)
+        return found, len(loaded)
 
     def disclose(
         self, namespace: str, ids: Iterable[bytes] = (), *, is_whole: bool = False
@@ -583,7 +612,7 @@ class Call:
         for noted in (self.disclosed, self.copied, self.denied, self.found, self.warnings):
             noted.clear()
 
-    def find(self, prefix: str, *, or_own: bool = False) -> Held:
+    def find(self, prefix: str, *, or_own: bool = False, with_proof: bool = True) -> Held:
         """The one readable delta whose id starts with these hex digits; raises `NotFound`.
 
         `or_own` also finds the agent's own writes in namespaces that it may not read.
@@ -592,7 +621,7 @@ class Call:
         octets = bytes.fromhex(prefix[: len(prefix) // 2 * 2])
         stored = self.node.store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX)
         ids = [id for id in stored if id.hex().startswith(prefix)]
-        found = [held for held in map(self.get, ids) if held]
+        found = [held for id in ids if (held := self.get(id, with_proof=with_proof))]
         if or_own and not found:
             unread = filter(None, map(self.node.store.delta, ids))
             found = [held for held in unread if self._is_own(held.delta.header)]

@@ -24,7 +24,8 @@ from hive.memory.deltas.expiry import without_marker
 from hive.memory.deltas.log import Head, Held, State
 from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
 from hive.node.concurrency.signal import Signal
-from hive.node.presentation.views import Expiries, as_of_now, content_in
+from hive.node.facades.retention import Retention
+from hive.node.presentation.views import content_in
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import Digest
@@ -62,11 +63,12 @@ def statement_of(content: Content, parents: Sequence[bytes]) -> Statement:
     return replace(content, expires_at_ms=0), without_marker(parents)
 
 
-def _by_statement(expiry: Expiries, newest: Iterable[Held]) -> dict[Statement, Held]:
+def _by_statement(retention: Retention, newest: Iterable[Held]) -> dict[Statement, Held]:
     found = {}
     for held in newest:
-        if held.state is State.LIVE and (content := content_in(as_of_now(expiry, held).delta)):
-            header = held.delta.header
+        header = held.delta.header
+        is_live = held.state is State.LIVE and not retention.has_ended(header)
+        if is_live and (content := content_in(held.delta)):
             found[statement_of(content, cited_parents(header))] = held
             if origins_of(header) and content.created_at_ms == first_signed_ms(header):
                 undated = replace(content, created_at_ms=0)  # as it was before it was queued
@@ -90,9 +92,9 @@ class _Tail(NamedTuple):
 class RecentWrites:
     """Finds what `recent_memories` would, for the statements with certain hashes."""
 
-    def __init__(self, reader: StoreReader, expiry: Expiries) -> None:
+    def __init__(self, reader: StoreReader, retention: Retention) -> None:
         self._reader = reader
-        self._expiry = expiry
+        self._retention = retention
         self._tails: BoundedMap[Digest, _Tail] = BoundedMap(LOG_COUNT_MAX)
         self._in_progress: set[tuple[Digest, int]] = set()
         self._finished = Signal()
@@ -120,7 +122,7 @@ class RecentWrites:
         first = head.sequence - count + 1
         matches = [first + position for position in _positions(recent, hashes | {_UNREADABLE})]
         deltas = (held for at in matches for held in self._reader.chain_slice(log, at, 1))
-        return await _reading(len(matches), partial(_by_statement, self._expiry, deltas))
+        return await _reading(len(matches), partial(_by_statement, self._retention, deltas))
 
     async def _tail(self, head: Head, count: int) -> _Tail:
         """At least `count` hashes. It reads only the new deltas, if they continue the known."""
@@ -146,7 +148,7 @@ class RecentWrites:
         deltas = self._reader.chain_slice(head.chain, first, count)
         for held in deltas:
             if 0 <= (position := held.delta.header.sequence - first) < count:  # else it is damaged
-                hashes[position] = _hash_of(self._expiry, held)
+                hashes[position] = _hash_of(self._retention, held)
         return deltas[0].delta.header.previous if deltas else b"", hashes
 
 
@@ -165,12 +167,12 @@ def _positions(hashes: array[int], wanted: set[int]) -> list[int]:
     return sorted(found)
 
 
-def _hash_of(expiry: Expiries, held: Held) -> int:
+def _hash_of(retention: Retention, held: Held) -> int:
     if held.state is State.FORGOTTEN or held.delta.header.kind not in (Kind.MEMORY, Kind.SUPERSEDE):
         return _NO_MEMORY
     if content := content_in(held.delta):
         return short_hash(content)
-    return _NO_MEMORY if expiry.has_ended(held.delta.header) else _UNREADABLE
+    return _NO_MEMORY if retention.has_ended(held.delta.header) else _UNREADABLE
 
 
 async def _reading(delta_count: int, read: Callable[[], T]) -> T:

@@ -44,8 +44,21 @@ GRAPH_KINDS: Final = (Kind.LINK, Kind.ENTITY)
 
 async def stored_versions(call: Call, held: Held) -> list[Held]:
     """The versions in logs, oldest first. A cut-off delta stands alone."""
-    stored = filter(None, await paced_map(call.get, await version_ids(call, held)))
-    return list(stored) or [held]
+    ids = await version_ids(call, held)
+    stored = [version async for batch in call.batches(ids, with_proof=False) for version in batch]
+    return stored or [held]
+
+
+async def _without_relatives(call: Call, batch: Sequence[Held]) -> set[bytes]:
+    """Those of the stored memories that have no other version, by one read of the graph."""
+    if not batch or call.memories.writes or call.memories.forgets:
+        return set()
+    need = Need({held.delta.header.namespace for held in batch})
+    ids = [held.delta.id for held in batch]
+    related = await call.node.graph.read_always(
+        lambda index: index.versions.with_relatives(ids), is_quick=True, need=need
+    )
+    return {id for id in ids if id not in related}
 
 
 def queued_forget_of(call: Call, held: Held) -> Queued | None:
@@ -93,11 +106,11 @@ class ForgetFilter:
         replaced = {x.base for x in queued if x.content and x.id not in call.memories.writes}
         last = [x.held for x in queued if x.id in call.memories.writes or x.id not in replaced]
         async with aclosing(self._candidates(last)) as found:
-            async for held in found:
+            async for held, is_alone in found:
                 is_done = held.delta.id in self._decided or queued_forget_of(call, held)
                 if is_done or not await self._passes(held):
                     continue
-                versions = await stored_versions(self._call, held)
+                versions = [held] if is_alone else await stored_versions(call, held)
                 if held.delta.id in (outdated := await self._outdated(versions)):
                     self._decided |= outdated
                     continue
@@ -264,7 +277,8 @@ class ForgetFilter:
         orgs, authors = self._wanted.orgs, self._wanted.authors
         return org in (orgs or [org]) and author in (authors or [author])
 
-    async def _candidates(self, queued: Sequence[Held]) -> AsyncGenerator[Held, None]:
+    async def _candidates(self, queued: Sequence[Held]) -> AsyncGenerator[tuple[Held, bool], None]:
+        """Each with whether it is known to be its memory's only version."""
         call, before = self._call, None
         namespaces = call.namespaces(self._prefix)
         imported = (await self._imported()).versions
@@ -277,24 +291,30 @@ class ForgetFilter:
             ids = await call.node.indexer.select(
                 namespaces, wanted, SCAN_COUNT, before, include_expired=True
             )
-            if not (page := list(filter(None, await paced_map(call.get, ids)))):
+            last = None
+            async with aclosing(call.batches(ids, with_proof=False)) as batches:
+                async for batch in batches:
+                    last = batch[-1].delta
+                    kept = list(filter(None, await paced_map(candidate, batch)))
+                    alone = await _without_relatives(call, kept)
+                    for held in kept:
+                        yield held, held.delta.id in alone
+            if last is None:
                 break
-            for held in filter(None, await paced_map(candidate, page)):
-                yield held
-            before = page[-1].delta.header.hlc, page[-1].delta.id
+            before = last.header.hlc, last.id
         has_text = partial(_contains, self._needle)
         for held in await matching_cut_off(call, self._prefix, wanted, has_text):
-            yield held
+            yield held, False
         by_id = {x.delta.id: x for x in await paced_map(candidate, queued) if x}
         for id in await call.memories.passing(by_id.values(), wanted):
-            yield by_id[id]
+            yield by_id[id], False
 
     async def _passes(self, held: Held) -> bool:
         """A split item is judged by its head and its whole text. A part has no metadata and may be
         of an old version, so it is judged by itself only if it has no head."""
         node = self._call.node
-        item, content = item_of(node, held.delta), views.content_in(held.delta)
-        if item is None or content is None:
+        item = item_of(node, held.delta)
+        if item is None or (content := views.content_in(held.delta)) is None:
             return True
         if content.key != item.key:
             (head,) = await self._call.memories.keyed(item.namespace, item.org, [item.key])

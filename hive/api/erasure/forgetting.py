@@ -64,8 +64,8 @@ from hive.api.erasure.pending import as_target, own_open_writes, require_droppab
 from hive.api.erasure.rights import forgettable, require_task_may_forget
 from hive.api.erasure.selection import match_of
 from hive.api.lookup import current_in, lives_by_key, require_value
+from hive.api.memories.batch_reader import live_memories
 from hive.api.memories.scoping import present_name
-from hive.api.memories.versions import live_memory
 from hive.api.relocated import find_relocated, follow_key
 from hive.api.watches.entries import entry
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused, StateError
@@ -202,7 +202,7 @@ async def _forget_key(
         if if_version is not None and not call.earlier.ids:
             newest = current if ordered else await follow_key(call, namespace, key, current)
             await require_value(call, key, newest, if_version)
-        memory = live_memory(call, current)
+        shown = live_memories(call, [current] if current else [], {})
         versions = list(filter(None, await paced_map(call.get, life.stored_ids)))
         versions += await cut_off_with_key(call, namespace, key)
         if not versions and call.node.relocator.covers(namespace):
@@ -225,7 +225,7 @@ async def _forget_key(
         if ordered and not is_newer_value:
             _plan_removal(call, ordered, namespace, key, plan)
         done = await _erase(call, plan, reason, dry_run)
-    return {**done, "memory": memory} if memory else done
+    return {**done, "memory": shown[0][0]} if shown else done
 
 
 def _plan_removal(call: Call, ordered: OrderedKeys, namespace: str, key: str, plan: _Plan) -> None:

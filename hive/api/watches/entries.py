@@ -7,9 +7,9 @@ from typing import TypeVar, cast
 from hive.api.calls.call import Call
 from hive.api.calls.results import Change, Entry
 from hive.api.watches.events import Event
-from hive.memory.deltas.bodies import LinkBody, LinkBodyV2, content_of, searchable_text
+from hive.memory.deltas.bodies import LinkBody, LinkBodyV2, searchable_text
+from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
-from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.stored_text import TextSource, stored
 from hive.node.presentation import views
 
@@ -23,16 +23,11 @@ def entry(call: Call, held: Held) -> Entry:
 
 def change_of(call: Call, event: Event) -> Change:
     """An event as an entry of the change feed."""
-    targets = [id.hex() for id in event.targets]
-    change = cast("Change", {**entry(call, event.held), "targets": targets})
-    body = call.node.retention.body(event.held)
-    if content := content_of(body):
-        change["metadata"] = stored(
-            parse_metadata(content.metadata), TextSource.of(event.held.delta)
-        )
-        if content.key is not None:
-            change["key"] = content.key
-        if event.held.delta.id in call.node.graph.uncommitted:
+    held = event.held
+    change = cast("Change", call.node.render.change(held, event.targets))
+    body = call.node.retention.body(held) if held.delta.header.kind == Kind.LINK else None
+    if "metadata" in change:  # it is a readable version of a memory
+        if held.delta.id in call.node.graph.uncommitted:
             change["state"] = "uncommitted"
         elif event.is_superseded and change["state"] == "live":
             change["state"] = "superseded"

@@ -32,7 +32,7 @@ from hive.search.embedders.errors import ModelUnavailable
 
 SCAN_COUNT: Final = 32
 FEW_ROWS: Final = 8
-"""A feed that is further behind uses the summaries that it shares with other feeds."""
+"""A filtered feed that is further behind uses the summaries that it shares with other feeds."""
 SCAN_ROWS_MAX: Final = 65_536
 """One call examines at most so many deltas, readable or not."""
 FILTERED_ROWS_MAX: Final = 4_096
@@ -205,14 +205,15 @@ class Feed:
         node = self.call.node
         at = self.at
         has_verdicts = self._examined and self.topic
-        is_shared = last - at.row > FEW_ROWS and not has_verdicts
+        is_filtered = bool(self.topic or self.only)
+        is_shared = is_filtered and last - at.row > FEW_ROWS and not has_verdicts
         while at.row < last and not work.is_spent:
             count = min(SCAN_COUNT, last - at.row)
             compared = self.topic.compared_characters if self.topic else 0
             if is_shared and not node.stop.is_set():
                 batch, candidates = await self._shared_batch(count, work)
             else:
-                batch = node.store.rows_after(Row(at.row), count)
+                batch = node.store.rows_after(Row(at.row), count, with_proof=False)
                 candidates = self._readable(batch, work)
             events = await self._with_states(await self._events_in(candidates))
             if self.topic:
@@ -287,7 +288,10 @@ class Feed:
         if self._examined or not events:
             return events
         replaced = await self.call.node.lives.superseded([event.held for event in events])
-        return [event._replace(is_superseded=event.held.row in replaced) for event in events]
+        return [
+            event._replace(is_superseded=True) if event.held.row in replaced else event
+            for event in events
+        ]
 
     async def _add_remote(self, topic: Topic, page: Changes) -> None:
         call = self.call

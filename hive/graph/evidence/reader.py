@@ -140,10 +140,16 @@ class EvidenceReader:
         self._standings: dict[bytes, Standing] = {}
 
     def read(
-        self, memories: Sequence[Held], duplicates: Mapping[bytes, Sequence[Held]]
+        self,
+        memories: Sequence[Held],
+        duplicates: Mapping[bytes, Sequence[Held]],
+        result_count: int = 0,
     ) -> list[Evidence]:
-        """`duplicates` has the memories that were folded into each."""
-        share = WORK_COUNT // max(1, len(memories))
+        """`duplicates` has the memories that were folded into each.
+
+        `result_count` is the size of the whole result, if these memories are only a part of it.
+        """
+        share = WORK_COUNT // max(1, len(memories), result_count)
         share = max(ANCESTOR_COUNT_MIN, min(ANCESTOR_COUNT_MAX, share))
         cited = [self.cited(id, x) for x in memories for id in cited_parents(x.delta.header)[:2]]
         folded = [one for each in duplicates.values() for one in each]

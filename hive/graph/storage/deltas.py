@@ -49,8 +49,8 @@ class StoredDeltas:
         self._as_shown = as_shown
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, store.record))
 
-    def delta(self, id: DeltaId) -> Held | None:
-        held = self._store.delta(id)
+    def delta(self, id: DeltaId, *, with_proof: bool = True) -> Held | None:
+        held = self._store.delta(id) if with_proof else self._store.delta_to_show(id)
         if held is None and (kept := self._store.cut_off(id)):
             return Held(0, replace(kept.delta, body=b""), State.VOID)
         return held and self._as_shown(held)

@@ -44,6 +44,12 @@ _DECISIVE: Final = (
     f"(NOT replaced_hlc OR ({_STORED} AND (is_forgotten OR NOT has_stored_successor)))"
 )
 _IRREGULAR: Final = "(follows_gap OR length(origins))"
+_OF_SAME_KEY: Final = (
+    f"FROM versions INDEXED BY versions_by_key WHERE key_digest = own.key_digest AND {_STORED}"
+)
+_SHARES_KEY: Final = f"""length(key_digest) AND (
+    EXISTS (SELECT 1 {_OF_SAME_KEY} AND family < own.family)
+    OR EXISTS (SELECT 1 {_OF_SAME_KEY} AND family > own.family))"""
 _MARKED, _INVALIDATED = 1, 2
 _TEXT_ID_AT: Final = Version._fields.index("text_id")
 """The column is NULL for a version that has introduced its own text."""
@@ -163,6 +169,26 @@ class VersionTable:
         return self._select(
             f"INDEXED BY decisive_versions WHERE family = ? AND {_DECISIVE}", family
         )
+
+    def with_relatives(self, ids: Iterable[bytes]) -> set[bytes]:
+        """Those of the versions that share their family or their key with another."""
+        sql = f"""SELECT id FROM versions own WHERE id IN {{}} AND ({_SHARES_KEY}
+            OR EXISTS (SELECT 1 FROM versions WHERE family = own.family AND id != own.id))"""
+        return {id for (id,) in select_in(self.db, sql, ids)}
+
+    def unsettled(self, ids: Iterable[bytes]) -> set[bytes]:
+        """Those of the versions whose state or marks depend on other deltas.
+
+        Any other is the one current version of a memory on which nothing is said, and which cites
+        nothing.
+        """
+        sql = f"""SELECT id FROM versions own WHERE id IN {{}} AND (replaced_hlc OR is_removal
+            OR EXISTS (SELECT 1 FROM versions INDEXED BY marked_versions
+                WHERE family = own.family AND marks)
+            OR EXISTS (SELECT 1 FROM versions INDEXED BY decisive_versions
+                WHERE family = own.family AND {_DECISIVE} AND id != own.id)
+            OR {_SHARES_KEY})"""
+        return {id for (id,) in select_in(self.db, sql, ids)}
 
     def has_one_version(self, family: int) -> bool:
         return not self._value("SELECT 1 FROM versions WHERE family = ? LIMIT 1 OFFSET 1", family)

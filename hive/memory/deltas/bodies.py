@@ -163,8 +163,11 @@ class Content:
 
     def attributes(self) -> dict[str, Any]:
         """The attributes that differ from their defaults."""
-        values = ((name, getattr(self, name), each.default) for name, each in ATTRIBUTES.items())
-        return {name: value for name, value, default in values if value != default}
+        return {
+            name: value
+            for name, attribute in ATTRIBUTES.items()
+            if (value := getattr(self, name)) != attribute.default
+        }
 
     @property
     def is_removal(self) -> bool:

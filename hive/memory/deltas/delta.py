@@ -192,7 +192,13 @@ class Delta:
         A stored run derives each header's commitment from the body. After disk damage to a body,
         header and body still match each other, so only this check finds the damage.
         """
-        return DeltaId(Header.id_of(self.header_bytes)) == self.id
+        return sha256(_ID_PREFIX + self.header_bytes).digest() == self.id
+
+    @property
+    def is_damaged(self) -> bool:
+        """Whether the stored bytes no longer match the id, or the body's commitment."""
+        fits = not self.body or commitment_of(self.body) == self.header.commitment
+        return not (fits and self.is_its_own)
 
     @property
     def blinded_id(self) -> DeltaId:

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple, Protocol
 import trio
 
 from hive.errors import StoreError
+from hive.memory.deltas.bodies import may_have_key
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held, State
 from hive.memory.parts import PART_SUFFIX, item_key, parts_prefix
@@ -46,7 +47,8 @@ class Item(NamedTuple):
 
 def item_of(node: Memories, delta: Delta) -> Item | None:
     """The adapter item that a memory belongs to, whether or not that item is split."""
-    content, header = views.content_in(delta), delta.header
+    header = delta.header
+    content = views.content_in(delta) if may_have_key(delta.body) else None
     key = item_key(header.namespace, content.kind, content.key) if content else None
     if key is None:
         return None

@@ -5,12 +5,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.delta import Delta
-from hive.memory.deltas.log import Held
+from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.deltas.receipt import stored_receipt
+from hive.memory.deltas.tasks import task_of
 from hive.memory.proofs.fork import ForkProof
-from hive.memory.stored_text import plain, stored
+from hive.memory.stored_text import TextSource, plain, stored
+from hive.node import clocks
 from hive.node.facades.retention import Retention
 from hive.node.presentation import views
 from hive.node.presentation.erased_scopes import has_content, shown_name
@@ -19,49 +24,70 @@ from hive.node.presentation.views import View
 from hive.protocol.core import Core
 from hive.wire.clock import hlc_wall_ms
 
+Provenances = dict[object, View]
+"""The provenance of each author in one result. That author's memories share its `chain`."""
+
 
 class Renderer:
     def __init__(self, core: Core, retention: Retention) -> None:
         self._core = core
         self._retention = retention
 
-    def memory(self, delta: Delta, content: Content) -> View:
-        return views.memory_view(self._core, delta, content)
+    def memories(self, deltas: Iterable[Held], provenances: Provenances) -> list[View | None]:
+        """None for a delta that is no memory, or is forgotten, hidden, expired or damaged."""
+        now = clocks.read()
+        found: list[View | None] = []
+        for held in deltas:
+            shown = self._retention.as_of_now(held, now)
+            content = views.content_in(shown.delta) if held.state is State.LIVE else None
+            found.append(self.memory(held.delta, content, provenances) if content else None)
+        return found
 
-    def hit(self, memory: DecodedMemory, provenances: dict[object, View]) -> View:
-        """Like `memory`, but faster. `provenances` is a cache for the hits of one result."""
-        delta, header = memory.held.delta, memory.held.delta.header
-        key = header.author, header.leaf, header.writer, memory.node_record, header.parents
-        if (provenance := provenances.get(key)) is None:
-            provenance = provenances[key] = views.provenance(self._core, delta)
-        view = memory.fields | provenance
-        view["hlc_ms"], view["admitted_at_ms"] = hlc_wall_ms(header.hlc), memory.admitted_at_ms
+    def memory(self, delta: Delta, content: Content, provenances: Provenances) -> View:
+        """A version whose content the caller has taken from `Retention`, or from the outbox."""
+        return self._with_provenance(views.content_view(delta, content), delta, provenances)
+
+    def hit(self, memory: DecodedMemory, provenances: Provenances) -> View:
+        """`memory` for one that recalls keep decoded."""
+        view = memory.fields.copy()
         # The cache shares its values, and a caller in this process may modify the result.
         view["tags"] = view["tags"].copy()
         view["metadata"] = stored(plain(view["metadata"]), view["metadata"].source)
-        view["chain"] = list(map(dict.copy, provenance["chain"]))
-        return view
+        return self._with_provenance(view, memory.held.delta, provenances)
 
-    def brief(self, delta: Delta, content: Content, provenances: dict[object, View]) -> View:
-        """Like `memory` for a stored delta, with an empty `chain`. `provenances` is a cache."""
-        if not delta.receipt:
-            return self.memory(delta, content) | {"chain": []}
-        header, receipt = delta.header, stored_receipt(delta.receipt)
-        key = header.author, header.leaf, header.writer, receipt.node_record, header.parents
+    def _with_provenance(self, view: View, delta: Delta, provenances: Provenances) -> View:
+        header = delta.header
+        receipt = stored_receipt(delta.receipt) if delta.receipt else None
+        task = task_of(header.parents) if header.parents else ""
+        key = header.author, header.leaf, header.writer, receipt and receipt.node_record, task
         if (provenance := provenances.get(key)) is None:
             provenance = provenances[key] = views.provenance(self._core, delta)
-        own = {
-            "hlc_ms": hlc_wall_ms(header.hlc),
-            "admitted_at_ms": receipt.admitted_at_ms,
-            "chain": [],
-        }
-        return {**views.content_view(delta, content), **provenance, **own}
+        view.update(provenance)
+        view["hlc_ms"] = hlc_wall_ms(header.hlc)
+        view["admitted_at_ms"] = receipt.admitted_at_ms if receipt else 0
+        return view
 
     def log_entry(self, held: Held) -> View:
+        return self._line(held)[0]
+
+    def change(self, held: Held, targets: Iterable[bytes]) -> View:
+        """A `log_entry` with its targets. A readable memory also gets its metadata and key."""
+        view, content = self._line(held)
+        view["targets"] = [id.hex() for id in targets]
+        if content:
+            source = TextSource.of(held.delta)
+            view["metadata"] = stored(parse_metadata(content.metadata), source)
+            if content.key is not None:
+                view["key"] = stored(content.key, source)
+        return view
+
+    def _line(self, held: Held) -> tuple[View, Content | None]:
         shown = self._retention.as_of_now(held)
-        return (
-            views.log_view(self._core, shown) | views.ended_state(held, shown) | self._place(shown)
-        )
+        content = views.content_in(shown.delta)
+        view = views.log_view(self._core, shown, content)
+        if content is None:
+            view |= views.ended_state(held, shown) | self._place(shown)
+        return view, content
 
     def delta(self, held: Held) -> View:
         shown = self._retention.as_of_now(held)

@@ -19,7 +19,12 @@ from hive.protocol.erasure.deadlines import may_expire
 from hive.protocol.peer import Peer
 from hive.protocol.recall import is_recallable
 from hive.trust.verification.chain import Chain
+from hive.wire.clock import Now
 from hive.wire.ids import DeltaId
+
+
+def _without_body(held: Held) -> Held:
+    return replace(held, delta=replace(held.delta, body=b""))
 
 
 class Retention:
@@ -48,12 +53,18 @@ class Retention:
         self._expiry.set_time(clocks.read())
         return lambda held: is_recallable(self._core, self._expiry, held, namespaces)
 
-    def as_of_now(self, held: Held) -> Held:
-        """Returns `held` itself, or a copy without the body if it has expired or is hidden."""
+    def as_of_now(self, held: Held, now: Now | None = None) -> Held:
+        """Returns `held` itself, or a copy without the body if it has expired or is hidden.
+
+        A caller with many deltas reads the clock once, and passes `now`.
+        """
+        now = now or clocks.read()
         hidden = self._core.hidden
-        if hidden.earlier_versions_ms and hidden.has_expired(held.delta.id, clocks.read()):
-            held = replace(held, delta=replace(held.delta, body=b""))
-        return views.as_of_now(self, self.as_shown(held))
+        if hidden.earlier_versions_ms and hidden.has_expired(held.delta.id, now):
+            held = _without_body(held)
+        held = hidden.as_read(held, self._core.trust.org_of)
+        is_over = held.delta.body and self._expiry.is_hidden(held.delta.header, now)
+        return _without_body(held) if is_over else held
 
     def body(self, held: Held) -> Body | None:
         """The decoded body, if it may be shown and is intact. Its strings are `StoredText`."""

@@ -29,7 +29,7 @@ class Lives:
 
     async def of(self, id: bytes, *, whole: bool = False) -> Life:
         """The memory that has this version. Any other id gives a `Life` without versions."""
-        if (held := self._graph.stored_deltas.delta(DeltaId(id))) is None:
+        if (held := self._graph.stored_deltas.delta(DeltaId(id), with_proof=False)) is None:
             return Life((), 0)
         count = ALL if whole else 0
         await self._order.settle([namespace := held.delta.header.namespace])
@@ -64,9 +64,16 @@ class Lives:
 
     async def superseded(self, stored: Sequence[Held]) -> set[int]:
         """The rows of the memories among these deltas that a later version has replaced."""
+        memories = [held for held in stored if held.delta.header.kind == Kind.MEMORY]
+        if not memories:
+            return set()
+        ids = [held.delta.id for held in memories]
+        need = Need({held.delta.header.namespace for held in memories})
+        unsettled = await self._graph.peek(lambda index: index.versions.unsettled(ids), need)
+        special = self._graph.displaced, self._graph.uncommitted
         groups: dict[tuple[str, str], list[Held]] = {}
-        for held in stored:
-            if held.delta.header.kind == Kind.MEMORY:
+        for held in memories:
+            if unsettled is None or any(held.delta.id in some for some in (unsettled, *special)):
                 owner = held.delta.header.namespace, self._graph.deltas.org(held.delta)
                 groups.setdefault(owner, []).append(held)
         rows: set[int] = set()

@@ -10,7 +10,7 @@ from typing import Any, Final, Protocol, TypeVar
 import trio
 
 from hive.graph.life_cycle.lives import page_of
-from hive.memory.deltas.bodies import Content, ForgetBody
+from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, key_digest, validity_at
 from hive.memory.queries.filters import RecallFilter
@@ -18,6 +18,7 @@ from hive.memory.queries.ranking import Candidate
 from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.split_items import Item, item_of
 from hive.node.facades.all import Facades
+from hive.node.facades.rendering import Provenances
 from hive.node.outbox.families import Families
 from hive.node.outbox.queue import Outbox
 from hive.node.presentation.views import View
@@ -230,19 +231,26 @@ class OutboxReader(MemoryReader):
 
     # Results.
 
-    def memory_view(self, held: Held, content: Content) -> View:
-        """A queued version has no receipt yet."""
-        view, own = super().memory_view(held, content), self._node.own
-        if queued := self.writes.get(held.delta.id):
-            view |= {"foreign": False, "writer_name": own.name, "region": own.region}
-            view["writer_org_name"] = view["org_name"]
-            view |= {"time_attested_by": "nobody", "disputed_by": [], "confirmed_by": []}
-            view |= _mark(queued)
-        return view
+    def views(self, deltas: Sequence[Held], provenances: Provenances) -> list[View | None]:
+        found = super().views(deltas, provenances)
+        for held, view in zip(deltas, found, strict=True):
+            if view and (queued := self.writes.get(held.delta.id)):
+                self._show_as_queued(view, queued)
+        return found
 
-    def hit_view(self, held: Held, provenances: dict[object, View]) -> View:
+    def _show_as_queued(self, view: View, queued: Queued) -> None:
+        """A queued version has no receipt yet."""
+        own = self._node.own
+        view |= {"foreign": False, "writer_name": own.name, "region": own.region}
+        view["writer_org_name"] = view["org_name"]
+        view |= {"time_attested_by": "nobody", "disputed_by": [], "confirmed_by": []}
+        view |= _mark(queued)
+
+    def hit_view(self, held: Held, provenances: Provenances) -> View:
         if (queued := self.writes.get(held.delta.id)) and queued.content:
-            return self.memory_view(held, queued.content)
+            view = self._node.render.memory(held.delta, queued.content, provenances)
+            self._show_as_queued(view, queued)
+            return view
         return super().hit_view(held, provenances)
 
     def outline(self, held: Held) -> View:

@@ -6,8 +6,7 @@ import hashlib
 import json
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
-from dataclasses import replace
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 from hive.errors import MalformedFrame, NotFound
 from hive.memory.deltas.audit import is_read_log
@@ -18,8 +17,8 @@ from hive.memory.deltas.bodies import (
     fields_of,
     parse_body_untrusted,
 )
-from hive.memory.deltas.delta import ACTION_OF, Delta, Header, Kind, commitment_of
-from hive.memory.deltas.expiry import expires_at_ms, has_expired
+from hive.memory.deltas.delta import ACTION_OF, Delta, Header, Kind
+from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Head, Held, State
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.deltas.receipt import parse_receipt_untrusted
@@ -50,11 +49,12 @@ TAIL_COUNT: Final = 16
 FEW_LOG_COUNT: Final = 16
 LINE_TEXT_MAX: Final = 200
 """Characters of a memory's text that `hive log` shows."""
+_KIND_NAMES: Final[dict[int, str]] = {kind: kind.name.lower() for kind in Kind}
 
 
 def body_of(delta: Delta) -> Body | None:
     """The decoded body; None if it is missing, forgotten, damaged or malformed."""
-    if not delta.body or is_damaged(delta):
+    if not delta.body or delta.is_damaged:
         return None
     try:
         return parse_body_untrusted(delta.header.kind, delta.body)
@@ -64,8 +64,7 @@ def body_of(delta: Delta) -> Body | None:
 
 def is_damaged(delta: Delta) -> bool:
     """True if the stored bytes no longer match the delta's id or its body's commitment."""
-    fits = not delta.body or commitment_of(delta.body) == delta.header.commitment
-    return not (fits and delta.is_its_own)
+    return delta.is_damaged
 
 
 def text_of(delta: Delta) -> str:
@@ -188,23 +187,6 @@ def _end_of(reader: StoreReader, chain: Digest, last: int, count: int, oldest: i
         if not page or page[0].delta.header.hlc < oldest:
             break
     return found
-
-
-class Expiries(Protocol):
-    """The peer's `Expiry`, or the facade `Retention`."""
-
-    def has_ended(self, header: Header) -> bool: ...
-
-
-def has_ended(expiry: Expiries, header: Header) -> bool:
-    """True if reads must hide a delta, even if the removal of its body has to wait."""
-    return expiry.has_ended(header) or has_expired(header, clocks.read().wall_us // 1_000)
-
-
-def as_of_now(expiry: Expiries, held: Held) -> Held:
-    """The delta without its body if it has expired, even before the sweep removes the body."""
-    is_over = held.delta.body and has_ended(expiry, held.delta.header)
-    return replace(held, delta=replace(held.delta, body=b"")) if is_over else held
 
 
 def ended_state(held: Held, now: Held) -> View:
@@ -341,50 +323,52 @@ def stored_body(delta: Delta) -> View:
     return stored(body_view(body_of(delta)), TextSource.of(delta))
 
 
-def memory_view(core: Core, delta: Delta, content: Content) -> View:
-    """One version of a memory, with its provenance."""
-    return content_view(delta, content) | provenance(core, delta)
-
-
 def content_view(delta: Delta, content: Content) -> View:
-    """The part of `memory_view` that depends on the delta alone."""
-    source = TextSource.of(delta)
-    return {
+    """The fields of a memory that depend on its delta alone."""
+    header = delta.header
+    source = TextSource(delta.id, header.namespace)
+    view = {
         "id": delta.id.hex(),
         "text": stored(content.text, source),
-        "namespace": delta.header.namespace,
-        "source": stored(content.source, source),
+        "namespace": header.namespace,
+        "source": content.source and stored(content.source, source),
         "tags": [stored(tag, source) for tag in content.tags],
         "valid_from_ms": content.valid_from_ms,
         "valid_until_ms": content.valid_until_ms,
-        "title": stored(content.title, source),
-        "kind": stored(content.kind, source),
+        "title": content.title and stored(content.title, source),
+        "kind": content.kind and stored(content.kind, source),
         "priority": content.priority,
         "confidence": content.confidence,
         "metadata": stored(parse_metadata(content.metadata), source),
-        "created_at_ms": content.created_at_ms or hlc_wall_ms(delta.header.hlc),
+        "created_at_ms": content.created_at_ms or hlc_wall_ms(header.hlc),
         "supersedes": content.supersedes.hex() if content.supersedes else None,
-        **({} if content.key is None else {"key": stored(content.key, source)}),
-        **({"expires_at_ms": at_ms} if (at_ms := expires_at_ms(delta.header)) else {}),
-        **{name: stored(value, source) for name, value in content.attributes().items()},
     }
+    if content.key is not None:
+        view["key"] = stored(content.key, source)
+    if at_ms := expires_at_ms(header):
+        view["expires_at_ms"] = at_ms
+    for name, value in content.attributes().items():
+        view[name] = stored(value, source)
+    return view
 
 
-def log_view(core: Core, held: Held) -> View:
-    """One line of a log."""
-    leaf = core.trust.chain_of(RecordId(held.delta.header.leaf))
-    text = text_of(held.delta)
+def log_view(core: Core, held: Held, content: Content | None) -> View:
+    """One line of a log. `content` is the result of `content_in`."""
+    delta = held.delta
+    header = delta.header
+    leaf = core.trust.chain_of(RecordId(header.leaf))
+    text = content.text if content else ""
     return {
-        "id": held.delta.id.hex(),
-        "kind": Kind(held.delta.header.kind).name.lower(),
-        "state": state_of(core, held),
-        "namespace": held.delta.header.namespace,
-        "sequence": held.delta.header.sequence,
+        "id": delta.id.hex(),
+        "kind": _KIND_NAMES[header.kind],
+        "state": "live" if content and held.state is State.LIVE else state_of(core, held),
+        "namespace": header.namespace,
+        "sequence": header.sequence,
         "author_name": leaf.name if leaf else "",
         "org_name": leaf.org_name if leaf else "",
         "foreign": leaf is None or leaf.org != core.own.org,
-        "hlc_ms": hlc_wall_ms(held.delta.header.hlc),
-        "text": stored(text[:LINE_TEXT_MAX], TextSource.of(held.delta)),
+        "hlc_ms": hlc_wall_ms(header.hlc),
+        "text": stored(text[:LINE_TEXT_MAX], TextSource(delta.id, header.namespace)),
         "is_cut": len(text) > LINE_TEXT_MAX,
     }
 

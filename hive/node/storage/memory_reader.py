@@ -14,13 +14,12 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 import trio
 
-from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Life
 from hive.memory.queries.filters import RecallFilter
 from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.split_items import Item, Memories, pieces_of
-from hive.node.facades.rendering import Renderer
+from hive.node.facades.rendering import Provenances, Renderer
 from hive.node.facades.retention import Retention
 from hive.node.presentation.views import View
 from hive.node.storage.services import StorageServices
@@ -65,7 +64,8 @@ class MemoryReader:
         """The queued forgets by target."""
 
     def get(self, id: DeltaId) -> Held | None:
-        held = self._node.store.delta(id)
+        """A stored or queued delta, without its proof."""
+        held = self._node.store.delta_to_show(id)
         return queued.held if held is None and (queued := self.writes.get(id)) else held
 
     # One memory.
@@ -150,10 +150,11 @@ class MemoryReader:
 
     # Results.
 
-    def memory_view(self, held: Held, content: Content) -> View:
-        return self._node.render.memory(held.delta, content)
+    def views(self, deltas: Sequence[Held], provenances: Provenances) -> list[View | None]:
+        """See `Renderer.memories`."""
+        return self._node.render.memories(deltas, provenances)
 
-    def hit_view(self, held: Held, provenances: dict[object, View]) -> View:
+    def hit_view(self, held: Held, provenances: Provenances) -> View:
         return self._node.render.hit(self._node.indexer.memories.decoded(held), provenances)
 
     def outline(self, held: Held) -> View:

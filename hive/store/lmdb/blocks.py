@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from hive.errors import DAMAGED_HINT, MalformedFrame, StoreDamaged
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Delta
-from hive.memory.deltas.joined import Joined, delta_without_proof
+from hive.memory.deltas.joined import Joined, StoredRun
 from hive.memory.deltas.run import parse_own_joined
 from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of, position_key, under
 from hive.wire.ids import DIGEST_BYTES, DeltaId
@@ -45,15 +45,26 @@ class Place(NamedTuple):
 
     def delta_without_proof(self) -> Delta:
         """Decodes only this delta, because the hits of a recall are rarely in the same block."""
-        value = self.value
-        start = _FRONT + self.nth * DIGEST_BYTES
+        return BlockReader(self.value).delta_without_proof(self.nth)
+
+
+class BlockReader:
+    """Builds some deltas of one block, which it decodes once."""
+
+    def __init__(self, value: bytes) -> None:
+        self._value = value
+        self._run: StoredRun | None = None
+
+    def delta_without_proof(self, nth: int) -> Delta:
+        value = self._value
+        start = _FRONT + nth * DIGEST_BYTES
         id = DeltaId(value[start : start + DIGEST_BYTES])
-        previous = value[start - DIGEST_BYTES : start] if self.nth else b""
-        envelope = value[_FRONT + count_in(value) * DIGEST_BYTES :]
+        previous = value[start - DIGEST_BYTES : start] if nth else b""
         try:
-            return delta_without_proof(envelope, self.nth, id, previous)
+            self._run = self._run or StoredRun(value[_FRONT + count_in(value) * DIGEST_BYTES :])
+            return self._run.delta_at(nth, id, previous)
         except MalformedFrame:  # a damage report needs what is left of the delta
-            return self.run.delta_at(self.nth, with_proof=False)
+            return run_in(value).delta_at(nth, with_proof=False)
 
 
 def is_block(value: bytes) -> bool:
@@ -102,9 +113,10 @@ def _decode(block: _Block) -> Joined:
 
 
 @lru_cache(maxsize=2)
-def deltas_in(value: bytes) -> tuple[Delta, ...]:
+def deltas_in(value: bytes, *, with_proof: bool = True) -> tuple[Delta, ...]:
     """The deltas in a block. Cached, because the indexer reads one block in several steps."""
-    return run_in(value).deltas
+    run = run_in(value)
+    return tuple([run.delta_at(nth, with_proof=with_proof) for nth in range(run.count)])
 
 
 def place_of(txn: Transaction, tables: Tables, row: bytes) -> Place | None:

@@ -36,8 +36,8 @@ def work(ids, monkeypatch):
     done = Counter()
 
     def counted(function, amount=lambda result: 1):
-        def wrapper(*arguments):
-            result = function(*arguments)
+        def wrapper(*arguments, **options):
+            result = function(*arguments, **options)
             with suppress(RuntimeError):  # not on the event loop
                 task = trio.lowlevel.current_task()
                 done[function.__name__, task, task._schedule_points] += amount(result)
@@ -53,6 +53,8 @@ def work(ids, monkeypatch):
     monkeypatch.setattr(fitting, "size_of", counted(fitting.size_of, lambda size: size // SIZE))
     for owner, name in ((reading, "hit_view"), (views, "log_view"), (LmdbStore, "delta")):
         monkeypatch.setattr(owner, name, counted(getattr(owner, name)))
+    deltas = counted(LmdbStore.deltas, len)
+    monkeypatch.setattr(LmdbStore, "deltas", deltas)
     return done
 
 
