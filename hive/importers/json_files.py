@@ -13,7 +13,7 @@ from hive.errors import ConfigError
 from hive.importers.edges.columns import end_names
 from hive.importers.edges.json_graphs import graph_in
 from hive.importers.formats import records
-from hive.importers.formats.json_values import InvalidJson, OversizedJson, values_of
+from hive.importers.json_values import InvalidJson, OversizedJson, values_of
 from hive.importers.model import ITEM_COUNT_MAX, Document, Edits, Rules, UnknownFormat, located
 from hive.importers.products import (
     ai_memory,

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 
 from hive.errors import ConfigError
 from hive.importers.dates import MISSING, DateReader
-from hive.importers.formats.json_values import decoded_size
+from hive.importers.json_values import decoded_size
 from hive.importers.text import require_ordered_marks
 
 T = TypeVar("T")

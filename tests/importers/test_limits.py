@@ -6,8 +6,7 @@ import unicodedata
 import pytest
 
 from hive.errors import ConfigError
-from hive.importers import json_files, model
-from hive.importers.formats import json_values
+from hive.importers import json_files, json_values, model
 from hive.importers.links import LinkFile
 
 MARKS = "a" + "\u0301\u0316" * 1_000

@@ -19,7 +19,7 @@ from hive.importers.edges.columns import (
 )
 from hive.importers.edges.nodes import Nodes, named_edge, node_names, with_names
 from hive.importers.edges.sniffing import rdf_error
-from hive.importers.formats.json_values import InvalidJson, OversizedJson, Value, values_of
+from hive.importers.json_values import InvalidJson, OversizedJson, Value, values_of
 from hive.importers.products import ai_memory, mcp_memory
 from hive.importers.values import objects
 

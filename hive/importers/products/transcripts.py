@@ -10,7 +10,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from hive.decoding import decode_text
-from hive.importers.formats.json_values import values_of
+from hive.importers.json_values import values_of
 from hive.importers.model import Document
 from hive.importers.products import claude_code, codex, gemini
 from hive.importers.text import lines_with_ends

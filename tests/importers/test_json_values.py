@@ -2,7 +2,7 @@ import json
 
 import pytest
 
-from hive.importers.formats import json_values
+from hive.importers import json_values
 
 
 def test_dense_json_is_decoded_through_a_window(monkeypatch):
