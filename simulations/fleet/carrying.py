@@ -39,6 +39,7 @@ def with_whole_cells(plan: Plan, whole_count: int) -> Plan:
         replace(
             plan.nodes[number],
             weight=weight,
+            absent_count=sample.absent_counts.get(number, 0.0),
             carried=tuple(carriers.carried[number]),
             counterpart=counterparts.get(number),
         )

@@ -58,6 +58,8 @@ class PlannedNode:
     is_issuer: bool
     weight: float = 1.0
     """How many nodes it stands for."""
+    absent_count: float = 0.0
+    """Its share of its cell's absent members."""
     carried: tuple[int, ...] = ()
     """The absent nodes whose agents act on it."""
     counterpart: int | None = None
@@ -77,7 +79,8 @@ class Sample:
     super_peers: dict[Cell, tuple[int, ...]]
     """Those of each cell."""
     counterparts: dict[int, int]
-    """For each node that runs in a partial cell."""
+    absent_counts: dict[int, float]
+    """These two have each node that runs in a partial cell."""
 
 
 def cells_of(places: Sequence[Place]) -> dict[Cell, list[int]]:
@@ -156,13 +159,14 @@ def sample_of(
     weights = dict.fromkeys(needed, 1.0) | dict.fromkeys(ordinary, weight)
     whole_super_peers = cycle(number for cell in whole for number in super_peers[cell])
     whole_members = cycle(ordinary)
-    counterparts = {
-        number: next(whole_super_peers if number in super_peers[cell] else whole_members)
-        for cell in partial
-        for number in cells[cell]
-        if number in needed
-    }
-    return Sample(dict(sorted(weights.items())), super_peers, counterparts)
+    sample = Sample(dict(sorted(weights.items())), super_peers, {}, {})
+    for cell in partial:
+        running = [number for number in cells[cell] if number in needed]
+        for number in running:
+            alike = whole_super_peers if number in super_peers[cell] else whole_members
+            sample.counterparts[number] = next(alike)
+            sample.absent_counts[number] = len(cells[cell]) / len(running) - 1
+    return sample
 
 
 def _super_peers_and_highest(

@@ -107,7 +107,9 @@ class Meter:
             signatures_made_per_node=self._by_name(first.signed, last.signed),
             signatures_verified_per_node=self._by_name(first.verified, last.verified),
             samples={
-                _name_of(node): NodeSample(node.weight, self._links.running_s[node.number])
+                _name_of(node): NodeSample(
+                    self._links.mean_weight(node), self._links.running_s[node.number]
+                )
                 for node in self._world.nodes
             },
             links=self._links.usage,

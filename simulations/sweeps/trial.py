@@ -715,6 +715,7 @@ def _build(
     for planned in nodes:
         added = world.add(_identity_of(planned), planned.place)
         added.weight = planned.weight
+        added.absent_count = planned.absent_count
         added.counterpart = planned.counterpart
         added.frame_cost_us = settings.frame_cost_us
         added.delta_cost_us = settings.delta_cost_us
