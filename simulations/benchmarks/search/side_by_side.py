@@ -91,9 +91,9 @@ def compare_calls(workload: Workload) -> Comparison:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
         peers, missing = start_peers(stack, folder, len(workload.texts))
         columns = [Column(system, workload) for system in start_hive(stack, folder) + peers]
-        for step in Column.STEPS:
+        for measure in Column.MEASUREMENTS:
             for column in columns:
-                step(column)
+                measure(column)
     results = [column.result for column in columns]
     question_count = len(workload.questions)
     return Comparison(len(workload.texts), question_count, workload.origin, results, missing)
@@ -156,7 +156,7 @@ class Column:
         self._time("delete", "delete", [(id,) for id in ids], changes=True)
         self._require_texts(ids, [None] * len(ids), "delete")
 
-    STEPS: Final = (load, recall, recall_for_user, get, page, write, update, delete)
+    MEASUREMENTS: Final = (load, recall, recall_for_user, get, page, write, update, delete)
 
     def _ask(self, row: str, users: Sequence[str | None]) -> None:
         """`users` has the filter for a question about each memory."""
