@@ -69,6 +69,8 @@ def _plain_time(value: object) -> str | float:
 
 def with_plain_times(value: Any, depth: int = 24) -> Any:
     """Converts times as `to_json` does, for a node in this process."""
+    if isinstance(value, str):  # most values of a bulk write
+        return value
     if isinstance(value, date | timedelta):
         return _plain_time(value)
     if depth and isinstance(value, Mapping):

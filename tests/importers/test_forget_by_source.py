@@ -50,6 +50,27 @@ def test_a_search_finds_an_imported_memory_by_its_folder_also_after_an_update(no
     assert found("notes-old") == []
 
 
+def test_a_list_by_source_follows_writes_without_reading_the_history_again(space, monkeypatch):
+    def listed(**options):
+        return {m["text"] for m in space.client.memories(source="parts", **options)}
+
+    space.load("a.csv", "id,text\n1,Fan\n2,Pump\n3,Valve", "--source", "parts")
+    assert listed() == {"Fan", "Pump", "Valve"}
+    with monkeypatch.context() as patch:
+        patch.setattr("hive.api.memories.imported.SourceHistory", None)
+        note = space.client.remember("By hand", namespace=space.name)["id"]
+        space.client.remember("Elsewhere", namespace=f"{space.name}/new")
+        space.client.update(note, text="Edited by hand")
+        space.client.update(space.id("Fan"), text="Large fan", source="chat")
+        assert listed() == {"Large fan", "Pump", "Valve"}
+        space.client.forget([note])
+        space.client.update(space.id("Large fan"), text="Larger fan")
+        assert listed() == {"Larger fan", "Pump", "Valve"}
+    space.client.forget([space.id("Pump")])
+    assert listed() == {"Larger fan", "Valve"}
+    assert listed(prefix=f"{space.name}/new") == set()
+
+
 def test_a_list_by_source_has_pages_and_follows_a_later_import(space):
     def listed():
         return len(list(space.client.memories(prefix=space.name, source="parts", count=1)))

@@ -203,7 +203,9 @@ class SharedState:
         self.task_tokens = TaskTokens(node.keyring, node.trust, node.own)
         self.cursors = Cursors()
         self.locks = LogLocks()
-        self.recent_writes = RecentWrites(node.store, node.retention)
+        self.recent_writes = RecentWrites(
+            node.store, node.retention, lambda task: node.nursery.start_soon(task)
+        )
         self.watches = WatchStates()
         self.log_recency = LogRecency(node.store)
         self.imports = ImportCache()

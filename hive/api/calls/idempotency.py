@@ -3,14 +3,18 @@
 Nearly every such write is no retry. `RecentWrites` therefore keeps a 16-bit hash for each recent
 position of a log, reads each delta once to compute it, and afterwards reads only those that match.
 The store decides whether a match is an equal, live memory. A hash is too short to identify a text.
+
+Hashing a long log takes up to half a second, which a single command would never win back. Until a
+log has its hashes, a write searches the stored bytes for its text. The second such write starts the
+hashing in the background.
 """
 
 from __future__ import annotations
 
 import zlib
 from array import array
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
@@ -18,6 +22,7 @@ from weakref import WeakValueDictionary
 
 import trio
 
+from hive.errors import StoreError
 from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.expiry import without_marker
@@ -27,7 +32,8 @@ from hive.node.concurrency.signal import Signal
 from hive.node.facades.retention import Retention
 from hive.node.presentation.views import content_in
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.ports import StoreReader
+from hive.store.lmdb.store import LmdbStore
+from hive.wire.codec import encode
 from hive.wire.ids import Digest
 
 T = TypeVar("T")
@@ -40,6 +46,8 @@ INLINE_COUNT_MAX: Final = 32
 """So many deltas are read on the event loop, because a thread would cost more."""
 BYTE_SEARCH_COUNT_MAX: Final = 16
 """For so few hashes, a search of the bytes for each is faster than one loop over all positions."""
+SEARCHED_COUNT_MIN: Final = 512
+"""A shorter log is hashed at once."""
 _NO_MEMORY: Final = 0
 _UNREADABLE: Final = 1
 """In place of a hash. An unreadable delta may be repaired, so it matches every memory."""
@@ -92,7 +100,15 @@ class _Tail(NamedTuple):
 class RecentWrites:
     """Finds what `recent_memories` would, for the statements with certain hashes."""
 
-    def __init__(self, reader: StoreReader, retention: Retention) -> None:
+    def __init__(
+        self,
+        reader: LmdbStore,
+        retention: Retention,
+        start_soon: Callable[[Callable[[], Awaitable[None]]], None],
+    ) -> None:
+        self._start_soon = start_soon
+        self._search_counts: BoundedMap[Digest, int] = BoundedMap(LOG_COUNT_MAX)
+        """How often the bytes of each log without hashes were searched."""
         self._reader = reader
         self._retention = retention
         self._tails: BoundedMap[Digest, _Tail] = BoundedMap(LOG_COUNT_MAX)
@@ -112,17 +128,46 @@ class RecentWrites:
             self._in_progress -= own
             self._finished.notify()
 
-    async def find(self, log: Digest, hashes: set[int], count: int) -> dict[Statement, Held]:
-        """The live memories with one of the hashes, among the last `count` deltas of a log."""
+    async def find(
+        self, log: Digest, wanted: Collection[Content], count: int
+    ) -> dict[Statement, Held]:
+        """At least the live memories that equal a wanted one, in a log's last `count` deltas."""
         head = self._reader.head(log)
         if head is None:
             return {}
         count = min(count, head.sequence)
-        recent = (await self._tail(head, count)).hashes[-count:]
-        first = head.sequence - count + 1
-        matches = [first + position for position in _positions(recent, hashes | {_UNREADABLE})]
+        matches = await self._search(head, wanted, count)
+        if matches is None:
+            recent = (await self._tail(head, count)).hashes[-count:]
+            first = head.sequence - count + 1
+            hashes = {*map(short_hash, wanted), _UNREADABLE}
+            matches = [first + position for position in _positions(recent, hashes)]
         deltas = (held for at in matches for held in self._reader.chain_slice(log, at, 1))
         return await _reading(len(matches), partial(_by_statement, self._retention, deltas))
+
+    async def _search(
+        self, head: Head, wanted: Collection[Content], count: int
+    ) -> list[int] | None:
+        """The sequences that have one of the texts; None if hashes are the better way."""
+        log = head.chain
+        is_worthwhile = count >= SEARCHED_COUNT_MIN and len(wanted) <= BYTE_SEARCH_COUNT_MAX
+        if not is_worthwhile or self._tails.get(log):
+            return None
+        texts = [encode(content.text) for content in wanted]
+        first = head.sequence - count + 1
+        found = await trio.to_thread.run_sync(self._reader.sequences_with, log, first, texts)
+        if len(found) >= SEARCHED_COUNT_MIN:  # they differ in other fields, which hashes cover
+            return None
+        search_count = (self._search_counts.get(log) or 0) + 1
+        self._search_counts.put(log, search_count)
+        if search_count == 2:
+            self._start_soon(partial(self._hash_in_background, head, count))
+        return found
+
+    async def _hash_in_background(self, head: Head, count: int) -> None:
+        with suppress(StoreError):  # the next write reads the same log, and reports it
+            await self._tail(head, count)
+        self._search_counts.put(head.chain, 0)
 
     async def _tail(self, head: Head, count: int) -> _Tail:
         """At least `count` hashes. It reads only the new deltas, if they continue the known."""

@@ -109,8 +109,7 @@ class ReadableNamespaces:
         return self._on_loop(lambda: self._with_expiry(self.names))
 
     def _with_expiry(self, names: Iterable[str]) -> tuple[tuple[str, int], ...]:
-        expired_ms = self._call.node.retention.expired_up_to_ms
-        return tuple((name, expired_ms(name)) for name in names)
+        return self._call.node.retention.with_cutoffs(names)
 
     def _on_loop(self, function: Callable[[], T]) -> T:
         """Only the event loop may read the peer's state, which has the rights."""

@@ -19,7 +19,7 @@ from hive.api.erasure.selection import (
     match_of,
     pending_matches,
 )
-from hive.api.erasure.similar import copies_left
+from hive.api.erasure.similar import QUICK_COUNT_MAX, copies_left
 from hive.api.graph.evidence import evidence_need
 from hive.api.lookup import version_ids
 from hive.api.watches.entries import entry, with_link_text
@@ -136,7 +136,9 @@ class Leftovers:
 
         async def look_up(namespaces: Sequence[str] | None) -> list[bytes]:
             return await call.node.graph.read(
-                lambda index: index.referring([*ids, *blinded], namespaces, count), need=need
+                lambda index: index.referring([*ids, *blinded], namespaces, count),
+                is_quick=len(ids) <= QUICK_COUNT_MAX and namespaces is None,
+                need=need,
             )
 
         try:

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from hashlib import sha256
 from itertools import islice
 from pathlib import Path
@@ -20,15 +21,20 @@ from typing import Final, NamedTuple
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.import_cache import Imported
+from hive.api.calls.import_cache import Cached, Imported
 from hive.api.calls.readable import ReadableNamespaces
 from hive.api.lookup import version_ids
 from hive.api.memories.import_lookups import project_counterparts
 from hive.batches import batched
+from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
+from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.queries.filters import RecallFilter
+from hive.memory.reissue import origins_of
 from hive.node.concurrency.pacing import paced_map
+from hive.node.presentation import views
+from hive.protocol.ports import Row
 from hive.store.import_history import hash_name, hash_path, named_location
 from hive.store.import_log import EVENTS, IDS, PATH, SOURCE, ImportLog, entries_in, is_id
 from hive.wire.ids import DeltaId, RecordId
@@ -130,18 +136,50 @@ async def imported_from(call: Call, prefix: str, wanted: RecallFilter) -> Import
     if not histories:
         return _NOTHING
     sources = (wanted.source, *wanted.source_paths)
-    state = (sources, histories, readable.names, log.size_bytes(), node.store.last_row())
-    key = sha256(ascii(state).encode()).digest()
-    if (found := cache.get(key)) is None:
-        entries = await _entries(call, histories, set(readable.names), sources)
-        found = await _with_versions(call, entries)
-        cache.put(key, found)
+    key = sha256(ascii((sources, histories, cache.revision)).encode()).digest()
+    cached = cache.get(key)
+    if cached and cached.wanted == set(readable.among(cached.namespaces)):
+        cached = await _with_new_rows(call, cached)
+    else:
+        cached = None
+    cached = cached or await _from_history(call, histories, readable, sources)
+    cache.put(key, cached)
+    found = cached.imported
     queued = [
         write.id
         for write in list(call.memories.writes.values())
         if write.content and not found.versions.isdisjoint(await version_ids(call, write.held))
     ]
     return found._replace(versions=found.versions.union(queued)) if queued else found
+
+
+async def _with_new_rows(call: Call, cached: Cached) -> Cached | None:
+    """Adds the updates since a result was cached. None if it must be worked out again."""
+    node = call.node
+    last_row = node.store.last_row()
+    if last_row == cached.last_row:
+        return cached
+    if not 0 < last_row - cached.last_row <= _BATCH_COUNT:
+        return None
+    read = partial(node.store.rows_after, Row(cached.last_row), _BATCH_COUNT, with_proof=False)
+    versions = cached.imported.versions
+    joining: dict[str, list[Held]] = defaultdict(list)
+    for held in await trio.to_thread.run_sync(read):
+        header = held.delta.header
+        if held.delta.id in cached.absent or held.delta.id in versions or origins_of(header):
+            return None
+        if header.kind == Kind.FORGET:
+            body = views.body_of(held.delta)
+            if not isinstance(body, ForgetBody) or not versions.isdisjoint(body.targets):
+                return None
+        is_own = node.trust.org_of(RecordId(header.leaf)) == node.own.org
+        if is_own and header.kind in VERSION_KINDS and header.namespace in cached.wanted:
+            joining[header.namespace].append(held)
+    for namespace, batch in joining.items():
+        for life in await node.lives.of_all(namespace, node.own.org, batch, whole=True):
+            if any(version.id in versions for version in life.versions):
+                versions = versions.union(life.stored_ids)
+    return cached._replace(imported=cached.imported._replace(versions=versions), last_row=last_row)
 
 
 async def _with_versions(call: Call, entries: Sequence[Held]) -> Imported:
@@ -163,30 +201,45 @@ async def _with_versions(call: Call, entries: Sequence[Held]) -> Imported:
     return Imported(frozenset(versions), links)
 
 
-async def _entries(
-    call: Call, histories: Sequence[Sequence[str]], wanted: set[str], sources: Sequence[str]
-) -> list[Held]:
+async def _from_history(
+    call: Call,
+    histories: Sequence[Sequence[str]],
+    readable: ReadableNamespaces,
+    sources: Sequence[str],
+) -> Cached:
     """For each name or path, the entries of its sources. If there are none, of such a file.
 
     Each of `histories` is a namespace, or the names that it has had in its project.
     """
     node = call.node
+    last_row = node.store.last_row()
+    absent: set[bytes] = set()
+    is_wanted: dict[str, bool] = {}
 
     def read(names: Sequence[str]) -> dict[str, list[_Claim]]:
         history = SourceHistory(node.home.path, names)
         return {source: list(history.claims(source)) for source in sources}
 
+    def is_own_entry(held: Held) -> bool:
+        header = held.delta.header
+        if header.namespace not in is_wanted:
+            is_wanted[header.namespace] = header.namespace in readable
+        is_own = node.trust.org_of(RecordId(header.leaf)) == node.own.org
+        return is_own and is_wanted[header.namespace]
+
     def copies(claim: _Claim) -> list[Held]:
         """An agent can assign only its own entries to a source."""
         id = DeltaId(bytes.fromhex(claim.id))
-        original = node.store.delta(id)
-        if original and not claim.agents <= {"", original.delta.header.author.hex()}:
+        original = node.store.delta_to_show(id)
+        if original is None:
+            absent.add(id)
+        elif not claim.agents <= {"", original.delta.header.author.hex()}:
             return []
+        reissues = map(node.store.delta_to_show, node.store.reissues_of(id))
         return [
             held
-            for held in map(call.get, (id, *node.store.reissues_of(id)))
-            if held and held.delta.header.namespace in wanted
-            if node.trust.org_of(RecordId(held.delta.header.leaf)) == node.own.org
+            for held in (original or call.get(id), *reissues)
+            if held and is_own_entry(held)
             if claim.is_named or claim.is_of_file or held.delta.header.kind == Kind.LINK
         ]
 
@@ -195,4 +248,11 @@ async def _entries(
         for source, claims in (await trio.to_thread.run_sync(read, names)).items():
             for claim, held in zip(claims, await paced_map(copies, claims), strict=True):
                 found[source, claim.is_named] += held
-    return [held for source in sources for held in found[source, True] or found[source, False]]
+    entries = [held for source in sources for held in found[source, True] or found[source, False]]
+    return Cached(
+        await _with_versions(call, entries),
+        last_row,
+        frozenset(absent),
+        frozenset(is_wanted),
+        frozenset(filter(is_wanted.get, is_wanted)),
+    )

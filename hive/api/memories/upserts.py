@@ -122,7 +122,7 @@ class Batch:
                 await self._apply_keys(puts)
             unkeyed = [put for put in puts if put.draft and put.content.key is None]
             if self._once and unkeyed:
-                stored = await self._recent(hashes)
+                stored = await self._recent([put.content for put in unkeyed])
                 await self._drop_repeats(unkeyed, stored | self._queued())
             if self._ordered:
                 self._ordered.require_may_put((x.content, x.draft) for x in puts if x.draft)
@@ -155,13 +155,13 @@ class Batch:
             return pool.key_groups.editing(keys)
         return self._call.shared.editing
 
-    async def _recent(self, hashes: set[int]) -> dict[Statement, Held]:
+    async def _recent(self, wanted: Sequence[Content]) -> dict[Statement, Held]:
         """In a pool, an earlier primary may have taken the first attempt."""
         node = self._call.node
         found: dict[Statement, Held] = {}
         for writer in node.own_writers():
             log = chain_digest(self._call.agent, writer, self._namespace)
-            recent = await self._call.shared.recent_writes.find(log, hashes, LOOK_BACK_COUNT)
+            recent = await self._call.shared.recent_writes.find(log, wanted, LOOK_BACK_COUNT)
             for said, held in recent.items():
                 if said not in found or held.delta.header.hlc > found[said].delta.header.hlc:
                     found[said] = held

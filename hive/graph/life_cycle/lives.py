@@ -51,6 +51,9 @@ class LifeReader:
             return self.of_family(family, namespace, newest_count, id)
         return self.life(filter(None, [only_version(held)]), namespace)
 
+    def has_relatives(self, id: bytes) -> bool:
+        return bool(self._table.with_relatives([id]))
+
     def of_id(self, id: bytes, newest_count: int = 0) -> Life:
         held = self._index.deltas.delta(DeltaId(id))
         return self.of(held, newest_count) if held else Life((), 0)

@@ -95,10 +95,14 @@ class Lookups:
         self._first_hlc = _last_hlc(filter.since_ms or 0) - 0xFFFF
         self._last_hlc = min(self._known_hlc, _last_hlc(filter.until_ms))
         self._has_hidden = bool(view.index.hidden.targets or view.index.hidden_rows)
+        self._expired_hlcs: dict[int, int] = {}
 
     def _expired_hlc(self, lane: int) -> int:
         """The last stamp that is past a lane's retention period; negative without one."""
-        return _last_hlc(self._view.readable.expired_up_to_ms(self._lanes[lane].namespace) or -1)
+        if lane not in self._expired_hlcs:
+            expired_ms = self._view.readable.expired_up_to_ms(self._lanes[lane].namespace)
+            self._expired_hlcs[lane] = _last_hlc(expired_ms) if expired_ms else -1
+        return self._expired_hlcs[lane]
 
     def names(self, keys: Iterable[int]) -> dict[str, set[str]]:
         """For each organisation, its shortest names with each of these terms."""
@@ -110,9 +114,10 @@ class Lookups:
         found: dict[str, set[str]] = defaultdict(set)
         values = self._known_hlc, json.dumps(wanted)
         rows = self._index.db.execute(_names_sql(self._has_hidden), values)
+        parse = cache(json.loads)  # many lanes have the same names
         for (key, number), (text,) in zip(pairs, rows, strict=True):
             org = self._lanes[number].org
-            found[org].update(names := json.loads(text))
+            found[org].update(names := parse(text))
             if len(names) == NAMES_PER_TERM:
                 self.crowded_terms[org].add(key)
         return found
@@ -208,11 +213,11 @@ class Lookups:
         starts = (*stems, *map(str.upper, stems))
         aliases = (alias for name in names for alias in self.aliases(org, name))
         for name in islice(dict.fromkeys(aliases), 2 * ALIAS_COUNT_MAX):
-            for number in self._lanes_at(name):
-                if self._lanes[number].org != org:
-                    continue
+            lanes = [number for number in self._lanes_at(name) if self._lanes[number].org == org]
+            self._load_groups(name, lanes, stems)
+            for number in lanes:
                 is_full = len(relations) >= 2 * RELATION_COUNT_MAX
-                for group in self._groups_at(name, number, stems):
+                for group in self._groups[name, number]:
                     relation = name, group.relation, group.end
                     if is_full and not (relation in relations or group.relation.startswith(starts)):
                         self.limit_count += 1
@@ -221,24 +226,31 @@ class Lookups:
                         found.append(group)
         return found
 
-    def _groups_at(self, name: str, lane: int, stems: Sequence[str]) -> list[Group]:
-        if (name, lane) not in self._groups:
-            rows = self._relations(name, lane, "", RELATION_COUNT_MAX)
+    def _load_groups(self, name: str, lanes: Sequence[int], stems: Sequence[str]) -> None:
+        new = [lane for lane in lanes if (name, lane) not in self._groups]
+        found = self._relations(name, new, "", RELATION_COUNT_MAX) if new else []
+        for lane, rows in zip(new, found, strict=True):
             if len(rows) >= RELATION_COUNT_MAX:
                 self.limit_count += 1
-                for start in chain(stems, map(str.upper, stems)):
-                    rows |= self._relations(name, lane, start, NAMES_PER_TERM)
-            self._groups[name, lane] = [
-                Group(name, *row, self._lanes[lane]) for row in sorted(rows)
-            ]
-        return self._groups[name, lane]
+                starts = chain(stems, map(str.upper, stems))
+                more = (self._relations(name, [lane], start, NAMES_PER_TERM)[0] for start in starts)
+                rows = sorted(set(rows).union(*more))
+            self._groups[name, lane] = [Group(name, *row, self._lanes[lane]) for row in rows]
 
-    def _relations(self, name: str, lane: int, start: str, count: int) -> set[tuple[str, End]]:
-        values = {"name": name, "lane": lane, "start": start, "count": count}
-        values["expired"] = self._expired_hlc(lane)
-        texts = self._index.db.execute(_relations_sql(self._has_hidden), values).fetchone()
-        by_end = zip(_ENDS, map(json.loads, texts), strict=True)
-        return {(relation, end) for end, relations in by_end for relation in relations}
+    def _relations(
+        self, name: str, lanes: Sequence[int], start: str, count: int
+    ) -> list[list[tuple[str, End]]]:
+        """For each lane, its sorted relations. Lanes often have the same, which are parsed once."""
+
+        @cache
+        def parse(*texts: str) -> list[tuple[str, End]]:
+            by_end = zip(_ENDS, map(json.loads, texts), strict=True)
+            return sorted((relation, end) for end, relations in by_end for relation in relations)
+
+        expired_by_lane = json.dumps({lane: self._expired_hlc(lane) for lane in lanes})
+        values = {"name": name, "lanes": expired_by_lane, "start": start, "count": count}
+        rows = self._index.db.execute(_relations_sql(self._has_hidden), values).fetchall()
+        return [parse(*texts) for texts in rows]
 
     def _lanes_at(self, name: str) -> list[int]:
         if len(self._lanes) == 1:
@@ -406,17 +418,21 @@ def _names_sql(has_hidden: bool) -> str:
 
 @cache
 def _relations_sql(has_hidden: bool) -> str:
-    return "SELECT " + ", ".join(_relations_at(end, has_hidden) for end in _ENDS)
+    """For each lane in an object that maps it to its expired stamp: the relations at both ends."""
+    columns = ", ".join(_relations_at(end, has_hidden) for end in _ENDS)
+    return f"SELECT {columns} FROM json_each(:lanes) j"
 
 
 def _relations_at(end: End, has_hidden: bool) -> str:
     """A skip scan over the relations of a name in one lane."""
-    least = f"""SELECT min(relation) FROM links INDEXED BY groups_by_{end}
-        WHERE {end} = :name AND lane = :lane AND {_is_shown(":expired", has_hidden)} AND relation"""
-    return f"""(WITH RECURSIVE found(text) AS (
+    links = f"""FROM links INDEXED BY groups_by_{end} WHERE {end} = :name
+        AND lane = CAST(j.key AS INTEGER) AND {_is_shown("j.value", has_hidden)}"""
+    least = f"SELECT min(relation) {links} AND relation"
+    # The test spares a lane without such links the temporary table of a recursive query.
+    return f"""CASE WHEN EXISTS (SELECT 1 {links}) THEN (WITH RECURSIVE found(text) AS (
         SELECT ({least} >= :start)
         UNION ALL SELECT ({least} > text) FROM found WHERE text IS NOT NULL LIMIT :count)
-        SELECT json_group_array(text) FROM found WHERE text IS NOT NULL)"""
+        SELECT json_group_array(text) FROM found WHERE text IS NOT NULL) ELSE '[]' END"""
 
 
 @cache

@@ -268,34 +268,33 @@ class PathSearch:
                 orgs = path.orgs
                 for other in self._lookups.other_orgs([*chain(names, *variants.values())], orgs):
                     self._push(path._replace(orgs=(*orgs, other)), 0)
-            groups = (
-                self._lookups.groups(org, [*names, *variants.get(org, ())], self._question.stems)
+            groups = [
+                group
                 for org in orgs
-            )
-            crossing = path._replace(score=path.score - SPELLING_COST) if variants else path
-            steps = [
-                self._step(
-                    crossing if group.name in variants.get(group.lane.org, ()) else path, group
+                for group in self._lookups.groups(
+                    org, [*names, *variants.get(org, ())], self._question.stems
                 )
-                for group in chain(*groups)
             ]
         else:
-            steps = self._first_steps(path)
-        # Steps of one reading differ only in their namespace. The budget ends before the surplus.
+            variants = {}
+            groups = self._first_groups(path)
+        crossing = path._replace(score=path.score - SPELLING_COST) if variants else path
+        # Groups of one reading differ only in their namespace. The budget ends before the surplus.
         readable_count = LOOKUPS_PER_LINK * self._count + EMPTY_GROUP_COUNT_MAX
         readings = Counter[tuple[str, ...]]()
-        for step in steps:
-            reading = *step.reading, step.groups[-1].lane.org
+        for group in groups:
+            reading = group.relation, group.end, group.lane.org
             readings[reading] += 1
             if readings[reading] <= readable_count:
-                self._push(step, 0)
+                is_crossing = group.name in variants.get(group.lane.org, ())
+                self._push(self._step(crossing if is_crossing else path, group), 0)
             else:
                 self._lookups.limit_count += 1
         return len(readings)
 
-    def _first_steps(self, start: Path) -> list[Path]:
+    def _first_groups(self, start: Path) -> list[Group]:
         groups = self._lookups.groups(start.orgs[0], [start.start.name], self._question.stems)
-        return [self._step(start, group) for group in groups if self._may_start(start, group)]
+        return [group for group in groups if self._may_start(start, group)]
 
     def _may_start(self, path: Path, group: Group) -> bool:
         """One word of a longer name needs a matching relation, unless the question is short."""
@@ -381,7 +380,8 @@ class PathSearch:
         if start.orgs == target.orgs:
             for name in self._lookups.aliases(start.orgs[0], start.start.name)[:JOINED_COUNT]:
                 self._close(start, name, target, names)
-        steps = sorted(self._first_steps(start), key=lambda step: -step.score)
+        steps = [self._step(start, group) for group in self._first_groups(start)]
+        steps.sort(key=lambda step: -step.score)
         closed_count = 0
         for step in steps[:JOINED_GROUP_COUNT]:
             group = step.groups[-1]

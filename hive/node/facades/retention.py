@@ -111,11 +111,14 @@ class Retention:
         """The newest write time in a namespace that is past the retention period; 0 if none."""
         return self._expiry.expired_up_to_ms(namespace, clocks.read())
 
-    def cutoffs_ms(self, namespaces: Iterable[str]) -> dict[str, int]:
-        """`expired_up_to_ms` at one instant, for the namespaces that have a retention period."""
+    def with_cutoffs(self, namespaces: Iterable[str]) -> tuple[tuple[str, int], ...]:
+        """Each namespace with its `expired_up_to_ms`, at one instant."""
         now = clocks.read()
-        times = ((name, self._expiry.expired_up_to_ms(name, now)) for name in namespaces)
-        return {name: at_ms for name, at_ms in times if at_ms}
+        return tuple([(name, self._expiry.expired_up_to_ms(name, now)) for name in namespaces])
+
+    def cutoffs_ms(self, namespaces: Iterable[str]) -> dict[str, int]:
+        """`with_cutoffs` for the namespaces that have a retention period."""
+        return {name: at_ms for name, at_ms in self.with_cutoffs(namespaces) if at_ms}
 
     def may_expire(self, agent: Chain, earlier: Header, now_ms: int) -> bool:
         """True if the agent may forget `earlier`, a version that its update erases on expiry."""

@@ -34,9 +34,13 @@ class Lives:
         count = ALL if whole else 0
         await self._order.settle([namespace := held.delta.header.namespace])
         org = bytes.fromhex(self._graph.deltas.org(held.delta))
-        return await self.read(
-            namespace, lambda reader: reader.of(held, count), org=org, is_quick=not whole
-        )
+
+        def unless_long(reader: LifeReader) -> Life | None:
+            """Most memories have one version, and reading that costs less than a thread."""
+            return None if whole and reader.has_relatives(id) else reader.of(held, count)
+
+        life = await self.read(namespace, unless_long, org=org, is_quick=True)
+        return life or await self.read(namespace, lambda reader: reader.of(held, count), org=org)
 
     async def of_all(
         self, namespace: str, org: bytes, versions: Sequence[Held], *, whole: bool = False

@@ -155,6 +155,23 @@ def rows_of_chain(txn: Transaction, tables: Tables, chain: int) -> Iterator[byte
         yield from map(number_key, range(first, first + count))
 
 
+def positions_from(
+    txn: Transaction, tables: Tables, chain: int, sequence: int
+) -> Iterator[tuple[int, bytes, bool]]:
+    """The sequence and row of a log's entries and blocks, and whether each is a block.
+
+    It starts early enough to include the block that contains `sequence`.
+    """
+    start = position_key(chain, max(0, sequence + 1 - BATCH_COUNT_MAX))
+    prefix = start[:-_SEQUENCE_BYTES]
+    with txn.cursor(db=tables.positions) as cursor:
+        for key, value in cursor if cursor.set_range(start) else ():
+            if not key.startswith(prefix):
+                return
+            at = int.from_bytes(key[-_SEQUENCE_BYTES:])
+            yield at, value[:_POSITION_BYTES], len(value) > _POSITION_BYTES
+
+
 def row_at(txn: Transaction, tables: Tables, chain: int, sequence: int) -> bytes | None:
     """The row at a log position, whether it is a single entry or inside a block."""
     key = position_key(chain, sequence)

@@ -14,7 +14,7 @@ import pytest
 import trio
 import trio.testing
 
-from hive.api.calls.idempotency import RecentWrites, short_hash
+from hive.api.calls.idempotency import RecentWrites
 from hive.api.service import Api
 from hive.memory.deltas.bodies import Content
 from hive.node.home import Home, initialise
@@ -100,7 +100,7 @@ def test_concurrent_identical_writes_give_one_memory(opened: Opened) -> None:
 
 
 def test_only_writes_that_may_be_equal_wait_for_each_other() -> None:
-    recent = RecentWrites(Mock(), Mock())
+    recent = RecentWrites(Mock(), Mock(), Mock())
     started = set[str]()
 
     async def write(name: str, log: bytes, hashes: set[int]) -> None:
@@ -190,13 +190,45 @@ def test_hashes_are_read_again_after_a_log_was_rewritten(opened: Opened, length:
                 await api.call("remember_many", {"items": items, "namespace": f"home/{text}"})
                 heads += store.heads(f"home/{text}")
             reader = Mock()
-            recent = RecentWrites(reader, api.node.retention)
+            recent = RecentWrites(reader, api.node.retention, Mock())
             found = []
             for head in heads:  # two branches that pass for one log
                 reader.head.return_value = replace(head, chain=b"log")
                 reader.chain_slice = lambda _, *span, log=head.chain: store.chain_slice(log, *span)
-                found.append(len(await recent.find(b"log", {short_hash(Content("new 0"))}, 10)))
+                found.append(len(await recent.find(b"log", [Content("new 0")], 10)))
             assert found == [0, 1]
+
+    trio.run(main)
+
+
+def test_a_long_log_is_searched_until_it_has_been_hashed(opened: Opened, monkeypatch) -> None:
+    monkeypatch.setattr("hive.api.calls.idempotency.SEARCHED_COUNT_MIN", 10)
+
+    async def main() -> None:
+        async with opened() as api:
+            store = api.node.store
+            texts = [f"note {number}" for number in range(140)]
+            await api.call("remember_many", {"items": [{"text": text} for text in texts]})
+            single = await api.call("remember", {"text": "alone"})
+            (head,) = store.heads(single["namespace"])
+            await api.call("forget", {"ids": [store.at(head.chain, 70).hex()]})  # splits a block
+            started = []
+            recent = RecentWrites(store, api.node.retention, started.append)
+            wanted = [Content(f"note {number}") for number in (0, 11, 12, 69, 70, 139)]
+            wanted += [Content("alone"), Content("note")]
+
+            async def found() -> set[str]:
+                statements = await recent.find(head.chain, wanted, 130)
+                return {content.text for content, _ in statements if content in wanted}
+
+            expected = {"note 12", "note 70", "note 139", "alone"}
+            with monkeypatch.context() as patch:
+                patch.setattr(recent, "_hashes", Mock(side_effect=AssertionError))
+                assert (await found(), len(started)) == (expected, 0)
+                assert (await found(), len(started)) == (expected, 1)
+            await started[0]()
+            monkeypatch.setattr(type(store), "sequences_with", Mock(side_effect=AssertionError))
+            assert await found() == expected
 
     trio.run(main)
 

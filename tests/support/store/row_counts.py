@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from hive.memory.deltas.joined import Joined
+from hive.memory.deltas.joined import Joined, StoredRun
 from hive.protocol import peer
 from hive.store.lmdb import blocks
 from hive.store.lmdb.entries import EntryReader
@@ -36,5 +36,6 @@ def counting_rows():
     blocks.deltas_in.cache_clear()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Joined, "delta_at", counted(Joined.delta_at))
+        patch.setattr(StoredRun, "delta_at", counted(StoredRun.delta_at))
         patch.setattr(EntryReader, "unpack", counted(EntryReader.unpack))
         yield rows
