@@ -11,6 +11,7 @@ from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, key_digest
+from hive.memory.reissue import origins_of
 from hive.node import clocks
 from hive.node.coordination.key_order import KeyOrder
 from hive.node.facades.retention import Retention
@@ -41,6 +42,16 @@ class Lives:
 
         life = await self.read(namespace, unless_long, org=org, is_quick=True)
         return life or await self.read(namespace, lambda reader: reader.of(held, count), org=org)
+
+    async def is_only_version(self, held: Held) -> bool:
+        """True if a stored delta is certainly a new memory that has no other version."""
+        id, header = held.delta.id, held.delta.header
+        if header.kind != Kind.MEMORY or origins_of(header) or id in self._graph.uncommitted:
+            return False
+        need = self._need(header.namespace, bytes.fromhex(self._graph.deltas.org(held.delta)))
+        return bool(
+            await self._graph.peek(lambda index: not index.versions.with_relatives([id]), need)
+        )
 
     async def of_all(
         self, namespace: str, org: bytes, versions: Sequence[Held], *, whole: bool = False
@@ -115,10 +126,13 @@ class Lives:
         def run(index: GraphIndex) -> T:
             return function(LifeReader(index, clocks.read().wall_us // 1_000, lambda _: expired_ms))
 
-        need = Need([namespace])
-        if org and not self._order.orders_any([namespace]):  # coordinated keys span organisations
-            need = Need.of_org(namespace, org)
+        need = self._need(namespace, org)
         return await self._graph.read_always(run, is_quick=is_quick, need=need)
+
+    def _need(self, namespace: str, org: bytes) -> Need:
+        if org and not self._order.orders_any([namespace]):  # coordinated keys span organisations
+            return Need.of_org(namespace, org)
+        return Need([namespace])
 
 
 def _superseded_rows(group: Sequence[Held], reader: LifeReader) -> set[int]:

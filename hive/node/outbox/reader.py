@@ -92,6 +92,9 @@ class OutboxReader(MemoryReader):
             return family.life.having([version._replace(replaced_hlc=0)])
         return family.life.named_by(held.delta.id)
 
+    async def is_only_version(self, held: Held) -> bool:
+        return False
+
     def _is_own(self, held: Held) -> bool:
         return self._node.trust.org_of(RecordId(held.delta.header.leaf)) == self._node.own.org
 

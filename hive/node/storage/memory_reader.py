@@ -74,6 +74,10 @@ class MemoryReader:
         """The memory that a delta is a version of; with `whole`, with all its versions."""
         return await self._node.lives.of(held.delta.id, whole=whole)
 
+    async def is_only_version(self, held: Held) -> bool:
+        """If true, the delta alone says whether its memory is live, without `life_of`."""
+        return await self._node.lives.is_only_version(held)
+
     async def keyed(
         self, namespace: str, org: bytes, keys: Sequence[str], *, whole: bool = False
     ) -> list[Life]:
