@@ -6,13 +6,15 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import State
 from hive.memory.proofs.fork import parse_fork_untrusted
 from hive.protocol.membership.hierarchy import RINGS
 from hive.protocol.membership.messages import Standing
 from hive.protocol.ports import KeptFork
 from hive.protocol.state.digests import replica_digest
 from hive.protocol.state.place import Level, Place
-from hive.wire.ids import Digest, PeerId
+from hive.wire.ids import DeltaId, Digest, PeerId
 
 from ..world.nodes import Node
 from ..world.simulation import World
@@ -85,13 +87,29 @@ class Convergence:
                 yield Comparison("P9", is_same, node, text)
 
     def bodies(self) -> Iterator[Comparison]:
-        """P9: no node lacks a body, unless a disk fault corrupted the only copy."""
+        """P9: no node lacks a body, unless a disk fault or a forget took the only copy."""
         for node in self._nodes:
             for id in node.store.missing_bodies(MISSING_COUNT_MAX):
                 held = [n.store.delta(id) for n in self._nodes if id not in n.disk.flipped]
                 is_somewhere = any(each is not None and each.delta.body for each in held)
-                is_lost = not is_somewhere and id in self._world.flipped
+                has_cause = id in self._world.flipped or self.was_erased_while_cut_off(node, id)
+                is_lost = not is_somewhere and has_cause
                 yield Comparison("P9", is_lost, node, f"lacks the body of {id.hex()[:16]}")
+
+    def was_erased_while_cut_off(self, node: Node, id: DeltaId) -> bool:
+        """Whether this is an update of a forgotten version, in a log that forked before it.
+
+        A cut-off update loses its text when any version of its memory is forgotten. It has none
+        when the healed log takes it back.
+        """
+        held = node.store.delta(id)
+        if held is None or not self._truth.has_forked_by(held.delta.header):
+            return False
+        while held is not None and held.delta.header.kind == Kind.SUPERSEDE:
+            held = node.store.delta(DeltaId(held.delta.header.parents[0]))
+            if held is not None and held.state is State.FORGOTTEN:
+                return True
+        return False
 
     def forks(self) -> Iterator[Comparison]:
         """P5: every holder has a proof of each real fork, and the proofs that others have."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.delta import Delta, Header
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
 from hive.wire.ids import DeltaId, Digest, Inception
@@ -98,6 +98,10 @@ class GroundTruth:
             is_ended = fork.author in self.revocations or fork.writer in self.ended_writers
             if len(sides) > 1 and not is_ended:
                 yield fork
+
+    def has_forked_by(self, header: Header) -> bool:
+        """Whether the delta's log has ever forked at or before its position."""
+        return any(chain == header.chain and at <= header.sequence for chain, at in self._forks)
 
     def is_sealed(self, delta: Delta) -> bool:
         """Whether the revocation of a delta's author leaves it valid."""

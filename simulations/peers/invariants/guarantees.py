@@ -493,7 +493,9 @@ class Guarantees:
         for held in node.store.rows_after(Row(0), 100_000):
             is_bare = held.state is State.LIVE and not held.delta.body
             if is_bare and held.delta.id not in self._world.flipped:
-                self.expect("P9", False, node, f"holds {held.delta.id.hex()[:16]} without its body")
+                is_erased = self._convergence.was_erased_while_cut_off(node, held.delta.id)
+                text = f"holds {held.delta.id.hex()[:16]} without its body"
+                self.expect("P9", is_erased, node, text)
             if held.delta.body and held.delta.id not in node.disk.flipped:
                 text = (
                     f"{held.delta.id.hex()[:16]} has a different body from the one its author wrote"
