@@ -38,6 +38,8 @@ class Kind(ABC):
     """A set of rows. The kind stores them itself, and calls `Standbys.changed` after a write."""
 
     name: str
+    is_optional = False
+    """Whether a node of the same wire protocol may lack this kind."""
 
     @abstractmethod
     def rows(self) -> Iterable[Row]:

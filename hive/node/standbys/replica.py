@@ -78,6 +78,10 @@ class Replica:
             message = f"this node was restored, and may lack a revocation of {peer.name}"
             raise NotPermitted(message, hint=CONFIRM_HINT)
 
+    def is_known_to(self, peer: Chain, kind: str) -> bool:
+        """False if the peer would refuse a push of this kind."""
+        return True
+
     def _may_exchange(self, peer: Chain, namespaces: Collection[str]) -> bool:
         access = self._facades.access
         if namespaces and access.policies.is_incomplete():
