@@ -1,9 +1,10 @@
 """Repeats the retirements of namespaces that a reset of the governance log has dropped.
 
-Each node keeps its organisation's signed vote (`hive.node.standbys.kinds.retirements`). After a
-reset, a node with the issuer key proposes the retirement again, and repeats that vote. Other owners
-do the same, so it takes effect under the usual quorums. What was written there since the reset is
-deleted too, like the writes of any node that learns of a retirement late.
+When a retirement takes effect, each issuer that voted for it signs a proof, which its nodes keep
+(`hive.node.standbys.kinds.retirements`). After a reset, a node with the issuer key proposes the
+retirement again, and repeats its vote. Other owners do the same, so it takes effect under the usual
+quorums. What was written there since the reset is deleted too, like the writes of any node that
+learns of a retirement late.
 """
 
 from __future__ import annotations
@@ -27,14 +28,15 @@ RETRIES: Final = delays_s(2, 600)
 
 async def repeat_dropped_retirements(node: Node, call: CallOperation) -> None:
     """Runs until it is cancelled."""
-    votes, policies = node.kinds.retirement_votes, node.access.policies
+    proofs = node.kinds.retirement_proofs
+    policies = node.access.policies
     failures = Failures()
     checked: object = None
     while True:
         reset = policies.last_reset()
         actions = node.approvals.actions() if reset else ()
         pending = [each.id for each in actions if each.state == "pending"]
-        state = policies.revision, reset, votes.merge_count, pending
+        state = policies.revision, reset, proofs.merge_count, pending
         try:
             if state != checked:
                 await _check(node, call)
@@ -47,15 +49,16 @@ async def repeat_dropped_retirements(node: Node, call: CallOperation) -> None:
 
 
 async def _check(node: Node, call: CallOperation) -> None:
-    votes = node.kinds.retirement_votes
-    if node.access.policies.retired and (writes := votes.unsaved(node.approvals.actions())):
-        await trio.to_thread.run_sync(node.store.apply, writes)
-    if not (reset := node.access.policies.last_reset()):
+    proofs = node.kinds.retirement_proofs
+    policies = node.access.policies
+    if not (policies.retired or policies.last_reset()):
         return
-    dropped = votes.dropped()
-    if keys := [(votes.prefix + proposal.namespace).encode() for proposal in dropped]:
-        node.standbys.digests.changed(votes.name, keys)
-    for proposal in dropped if node.identity.issuer_service.issuer() else ():
+    if (issuer := node.identity.issuer_service.issuer()) is None:
+        return
+    await proofs.sign_new(node.approvals.actions(), issuer[1])
+    if not (reset := policies.last_reset()):
+        return
+    for proposal in proofs.dropped():
         if proposal.at_ms <= reset.at_ms and _has_same_approvers(node, proposal):
             await _repeat(node, call, proposal)
 

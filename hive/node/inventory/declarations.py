@@ -305,13 +305,13 @@ INVENTORY: Final = (
         ),
     ),
     Item(
-        "The organisation's votes for retirements, in case a governance reset drops them",
+        "The issuer's proofs of retirements, in case a governance reset drops them",
         Scope.DERIVED,
         Backup.COPIED,
         Restore.KEPT,
         Move.REBUILT,
         Erasure.NO_TEXT,
-        meta=("retirement-vote/*",),
+        meta=("retirement-proof/*",),
     ),
     Item(
         "The ids of the copies that were erased after an exit",

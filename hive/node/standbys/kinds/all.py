@@ -14,7 +14,7 @@ from hive.node.standbys.kinds.moved_agents import MissedRevocations
 from hive.node.standbys.kinds.org_requests import OrgRequests
 from hive.node.standbys.kinds.projects import FormerTrees, ProjectChoices
 from hive.node.standbys.kinds.receipts import ErasureReceipts, FormerHolders, FormerNodes
-from hive.node.standbys.kinds.retirements import RetirementVotes
+from hive.node.standbys.kinds.retirements import RetirementProofs
 from hive.node.standbys.kinds.schedule import IssuerSchedule
 from hive.node.standbys.kinds.storage_rules import NodeRules
 from hive.node.standbys.kinds.workloads import WorkloadRules
@@ -59,5 +59,5 @@ class SharedKinds:
         node.standbys.digests.add(self.node_rules)
         self.missed_revocations = MissedRevocations(node)
         node.standbys.digests.add(self.missed_revocations)
-        self.retirement_votes = RetirementVotes(node)
-        node.standbys.digests.add(self.retirement_votes)
+        self.retirement_proofs = RetirementProofs(node)
+        node.standbys.digests.add(self.retirement_proofs)
