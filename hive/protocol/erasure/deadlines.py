@@ -111,7 +111,7 @@ class Deadlines:
             rows += reader.rows_after(Row(block * BLOCK_ROWS), BLOCK_ROWS)
         last: int = reader.last_row()
         if self._read_row < last and (self._has_writes or self.has_unread_rows):
-            rows += (new := reader.rows_after(Row(self._read_row), BLOCK_ROWS))
+            rows += (new := reader.rows_after(Row(self._read_row), BLOCK_ROWS, with_proof=False))
             last = new[-1].row if new else last
         self._read_row = last
         writes: list[Write] = list(map(DropBody, self._expired_among(rows, now_ms)))

@@ -139,7 +139,7 @@ class CorruptibleStore(MemoryStore):
             found = super().chain_slice(chain, first, count_max)
         return tuple(held for held in found if held.row not in self._rows.torn)
 
-    def rows_after(self, row: Row, count_max: int) -> Sequence[Held]:
+    def rows_after(self, row: Row, count_max: int, *, with_proof: bool = True) -> Sequence[Held]:
         found = super().rows_after(row, count_max + len(self._rows.torn))
         return [held for held in found if held.row not in self._rows.torn][:count_max]
 

@@ -167,7 +167,7 @@ class IndexFollower(StoreFollower):
             count = min(len(rows) - at, 2 + 3 * at, PAGE_ROWS_MAX)  # the bodies may be long
             while rows[at + count - 1] - rows[at] >= count:
                 count //= 2
-            for held in self._reader.rows_after(Row(rows[at] - 1), count):
+            for held in self._reader.rows_after(Row(rows[at] - 1), count, with_proof=False):
                 if held.row < rows[at] + count:
                     batch.append(held)
                     size += len(held.delta.body)

@@ -260,7 +260,7 @@ class Busy(MemoryStore):
         super().__init__()
         self._coming = coming
 
-    def rows_after(self, row: Row, count_max: int) -> Sequence[Held]:
+    def rows_after(self, row: Row, count_max: int, *, with_proof: bool = True) -> Sequence[Held]:
         found = super().rows_after(row, count_max)
         self.apply(put(self._coming))
         return found
