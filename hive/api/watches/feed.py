@@ -218,11 +218,11 @@ class Feed:
             events = await self._with_states(await self._events_in(candidates))
             if self.topic:
                 work.filtered_bytes += self.topic.compared_characters - compared
-            for event in events:
-                found.append(self._render(event))
-                node.driver.followers.confirm([event.held.row])
+            if events := events[: self.count - len(found)]:
+                found += map(self._render, events)
+                node.driver.followers.confirm([event.held.row for event in events])
                 if len(found) == self.count:
-                    at.row = event.held.row
+                    at.row = events[-1].held.row
                     return found
             at.row = batch[-1].row if batch else last  # empty if the last rows were truncated
             if at.row < last:
