@@ -122,16 +122,16 @@ class ImportIndex:
     def of(self, namespace: str, gaps: Mapping[int, int] | None = None) -> NamespaceIndex:
         """It first reads what was appended to the file, without the runs of erasures in `gaps`."""
         if self.end > self._log.size_bytes():  # the file was replaced
-            self._discard()
+            self.discard()
         db = self._db = self._db or _temporary_database()
         try:
             with db:
                 self._read_new_blocks(db, gaps or {})
         except sqlite3.Error as error:
-            self._discard()
+            self.discard()
             raise OSError(f"the temporary index of the import history: {error}") from None
         except OSError:
-            self._discard()
+            self.discard()
             raise
         return self._namespaces.get(namespace) or NamespaceIndex(db, -1)
 
@@ -143,7 +143,7 @@ class ImportIndex:
                 self._namespaces[block.namespace].add(block.content, gaps.get(self.end, self.end))
             self.end = end
 
-    def _discard(self) -> None:
+    def discard(self) -> None:
         """The next use builds the index again."""
         if self._db:
             self._db.close()

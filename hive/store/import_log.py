@@ -1,4 +1,5 @@
-"""The import history: for each namespace, a set of blocks that grows until it is retired.
+"""The import history: for each namespace, a set of blocks that grows until it is retired or
+handed over.
 
 Two histories merge by their union, in any order. A block has digests and ids, and no text or file
 name. It says what was imported; the store says which of that has been erased since. So an old copy
@@ -16,7 +17,7 @@ import mmap
 import os
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -213,18 +214,27 @@ class ImportLog:
             os.close(folder)
 
     def erase_namespaces(self, is_retired: Callable[[str], bool]) -> None:
-        """Overwrites their lines with spaces, so that readers' offsets stay valid.
+        """Raises `OSError`."""
 
-        Raises `OSError`.
-        """
+        def is_erased(line: bytes) -> bool:
+            name = line.partition(b" ")[0].decode("ascii", "replace").strip()
+            return bool(name) and is_retired(name)
+
+        self._erase_lines(is_erased)
+
+    def erase_blocks(self, digests: Container[bytes]) -> None:
+        """Raises `OSError`."""
+        self._erase_lines(lambda line: line.rstrip(b"\n").rpartition(b" ")[2] in digests)
+
+    def _erase_lines(self, is_erased: Callable[[bytes], bool]) -> None:
+        """Overwrites them with spaces, so that readers' offsets stay valid."""
         if not self.path.exists():
             return
         with self.path.open("r+b") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
             offset = 0
             for line in file:
-                name = line.partition(b" ")[0].decode("ascii", "replace").strip()
-                if name and is_retired(name):
+                if is_erased(line):
                     os.pwrite(file.fileno(), b" " * len(line.rstrip(b"\n")), offset)
                 offset += len(line)
             system.fsync(file.fileno())

@@ -149,6 +149,7 @@ async def import_history(
     is_first_page = not cursor
     if is_first_page:
         await _await_other_imports(call)
+        await call.node.kinds.imports.require_whole(name)
     node = call.node
     key = await call.shared.cursors.key(node, "import-history", call.agent, name)
     offset = _offset_in(call, key, cursor)

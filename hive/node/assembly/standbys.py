@@ -31,6 +31,7 @@ def build_exchange(node: NodeParts) -> None:
         node.identity.relays,
         lambda: node.networking.org_peers.addresses(node.tls_address),
         node.tokens,
+        node.store,
         node.admit,
         node.log,
     )

@@ -62,6 +62,13 @@ class Kind(ABC):
         """Those that this peer may add. `merge` gets no other rows. Raises a `HiveError`."""
         return rows
 
+    async def discard(self, keys: Sequence[bytes], recipient: Chain) -> None:
+        """Deletes rows that this node may no longer hold, and that another standby has on disk.
+
+        A kind keeps them if they also protect other namespaces, as an erased subject's case does.
+        """
+        return
+
     def saved_rows(self, saved: SavedNode) -> Iterable[Row]:
         """The rows of a lost node, without their `namespaces`. Only a history has any."""
         return ()

@@ -102,6 +102,14 @@ class Rows(Record):
     """The `start` of the next `Fetch`; empty if there are no more rows."""
 
 
+@record("standby-handover", 1, bytes_max=_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Handover(Record):
+    """Rows that the sender's region may no longer hold. Answered by `Outcome`."""
+
+    page: Rows
+
+
 @record("standby-outcome", 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class Outcome(Record):

@@ -14,7 +14,7 @@ from hive.errors import HiveError, NotPermitted
 from hive.node.facades.all import Facades
 from hive.node.reporting.logs import Log
 from hive.node.standbys.channel import Admit, Session
-from hive.node.standbys.index import Index
+from hive.node.standbys.index import Index, bucket_of
 from hive.node.standbys.kind import Kind, Row
 from hive.node.standbys.messages import (
     HASH_BYTES,
@@ -51,7 +51,7 @@ class Replica:
         self.errors: dict[str, str] = {}
         """By kind, why it could not be read or merged."""
         self._indexes: dict[str, Index] = {}
-        self._merging: defaultdict[str, trio.Lock] = defaultdict(trio.Lock)
+        self.merging: defaultdict[str, trio.Lock] = defaultdict(trio.Lock)
 
     def invalidate(self, kind: str, keys: Iterable[bytes]) -> None:
         if index := self._indexes.get(kind):
@@ -83,10 +83,12 @@ class Replica:
         return True
 
     def _may_exchange(self, peer: Chain, namespaces: Collection[str]) -> bool:
+        return self._may_be_in((self._facades.own.region, peer.region), namespaces)
+
+    def _may_be_in(self, regions: tuple[str, ...], namespaces: Collection[str]) -> bool:
         access = self._facades.access
         if namespaces and access.policies.is_incomplete():
             return False
-        regions = self._facades.own.region, peer.region
         return all(access.may_be_in(regions, namespace) for namespace in namespaces)
 
     # Comparing.
@@ -136,9 +138,22 @@ class Replica:
         page, count = self.page(session, request.kind, keys)
         return Rows(page.kind, page.rows, page.records, keys[count] if count < len(keys) else b"")
 
-    def page(self, session: Session, name: str, keys: Iterable[bytes]) -> tuple[Rows, int]:
+    async def rows_to_hand_over(
+        self, kind: str, peer: Chain, is_gone: Callable[[str], bool]
+    ) -> dict[bytes, bytes]:
+        """The hashes of the rows that the peer may hold, and of which a namespace `is_gone`."""
+        index, _ = await self._index(kind, peer)
+        keys = index.hidden(
+            lambda names: not (any(map(is_gone, names)) and self._may_be_in((peer.region,), names))
+        )
+        return {key: index.buckets[bucket_of(key)][key] for key in sorted(keys)}
+
+    def page(
+        self, session: Session, name: str, keys: Iterable[bytes], *, is_handover: bool = False
+    ) -> tuple[Rows, int]:
         """A message with the rows of the first keys, and how many keys it covers."""
         kind = self.kinds[name]
+        regions = (session.peer.region, *(() if is_handover else (self._facades.own.region,)))
         rows = []
         records = RecordBundle(self._facades.trust, session.known_records)
         size = 0
@@ -146,7 +161,7 @@ class Replica:
         for key in keys:
             count += 1
             row = kind.read(key)
-            if row is not None and self._may_exchange(session.peer, row.namespaces):
+            if row is not None and self._may_be_in(regions, row.namespaces):
                 rows.append((row.key, row.value, row.namespaces))
                 records.add(kind.records(key))
                 size += ROW_OVERHEAD_BYTES + len(key) + len(row.value)
@@ -193,12 +208,23 @@ class Replica:
 
     async def merge(self, peer: Chain, page: Rows) -> bool:
         """Stores a peer's rows. False if that failed."""
+        rows = [Row(*fields) for fields in page.rows]
+        rows = [row for row in rows if self._may_exchange(peer, row.namespaces)]
+        return await self._store(peer, page, rows)
+
+    async def accept_handover(self, peer: Chain, page: Rows) -> bool:
+        """Stores all the rows or none, whatever the peer's region. False if it stored none."""
+        rows = [Row(*fields) for fields in page.rows]
+        regions = (self._facades.own.region,)
+        is_permitted = all(self._may_be_in(regions, row.namespaces) for row in rows)
+        is_current = not self._facades.access.policies.is_syncing()
+        return is_permitted and is_current and await self._store(peer, page, rows)
+
+    async def _store(self, peer: Chain, page: Rows, rows: list[Row]) -> bool:
         self.require_peer(peer)
         if (kind := self.kinds.get(page.kind)) is None:
             return False
-        rows = [Row(*fields) for fields in page.rows]
-        rows = [row for row in rows if self._may_exchange(peer, row.namespaces)]
-        async with self._merging[kind.name]:
+        async with self.merging[kind.name]:
             try:
                 rows = await kind.admitted(peer, rows)
                 await admit_all(self._admit, page.records)

@@ -24,13 +24,15 @@ from hive.node.relay.routes import Route
 from hive.node.reporting.logs import Log
 from hive.node.standbys.channel import Admit, Channel, Session
 from hive.node.standbys.digests import DigestExchange
-from hive.node.standbys.exchange import Exchange
+from hive.node.standbys.exchange import Exchange, peer_of
+from hive.node.standbys.handover import RowHandover
 from hive.node.standbys.kind import Kind
 from hive.node.standbys.messages import Compare, Differences, Fetch, Outcome, Rows
 from hive.node.standbys.remote import connect, pull
 from hive.node.standbys.replica import Replica
 from hive.node.standbys.revocation_state import RevocationState
 from hive.node.standbys.revoked_tokens import TOKENS_KIND, RevokedHashes
+from hive.protocol.ports import StoreReader
 from hive.trust.identity.standbys import has_standby_mark, marked_nodes
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import PeerId
@@ -51,6 +53,7 @@ class Standbys(Exchange):
         relays: Relays,
         addresses: Callable[[], Sequence[str]],
         tokens: TokenTable,
+        store: StoreReader,
         admit: Admit,
         log: Log,
     ) -> None:
@@ -61,6 +64,9 @@ class Standbys(Exchange):
         self.errors = self.replica.errors
         self.digests = DigestExchange(
             facades, channel, RevokedHashes(tokens), self.members, self.routes_to, admit, log
+        )
+        self._handover = RowHandover(
+            facades, store, channel, self.replica, self._reached_members, self._connect, log
         )
         self._tokens = tokens
         tokens.on_revoked = self._tokens_revoked
@@ -133,6 +139,7 @@ class Standbys(Exchange):
             self.revoke_ended(kind)
         async with trio.open_nursery() as nursery:
             await nursery.start(self.digests.run)
+            nursery.start_soon(self._handover.run)
             await super().run(task_status=task_status)
 
     def trust_changed(self) -> None:
@@ -151,6 +158,13 @@ class Standbys(Exchange):
         """Over a link, through a relay, or by dialling, which works before the first handshake."""
         routes = [str(Route.to_node(relay, peer)) for relay in ("", *self._relays.best())]
         return [*routes, *self._addresses()[:DIALLED_COUNT_MAX]]
+
+    def _reached_members(self) -> list[Chain]:
+        return [remote.chain for remote in self._remotes.values() if not remote.failure]
+
+    async def _connect(self, member: Chain) -> Session:
+        routes = self.routes_to(peer_of(member))
+        return await connect(self.channel, routes, lambda chain: chain.identity == member.identity)
 
     # Requests from other nodes.
 

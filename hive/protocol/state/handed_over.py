@@ -32,6 +32,22 @@ def with_handed_over(reader: StoreReader, heads: Iterable[Head]) -> list[Head]:
     return list(found.values())
 
 
+class HandedOverNames:
+    """The namespaces of the erased logs. It parses the note only after a change."""
+
+    def __init__(self, reader: StoreReader) -> None:
+        self._reader = reader
+        self._note: bytes | None = None
+        self._names: tuple[str, ...] = ()
+
+    def current(self) -> tuple[str, ...]:
+        if (note := self._reader.meta(_META)) != self._note:
+            logs = with_handed_over(self._reader, ())
+            self._names = tuple(sorted({log.namespace for log in logs}))
+            self._note = note
+        return self._names
+
+
 def unsaved_note(reader: StoreReader, heads: Iterable[Head]) -> tuple[PutMeta, ...]:
     """The write that records these logs as handed over; empty if that is already stored."""
     logs = with_handed_over(reader, heads)

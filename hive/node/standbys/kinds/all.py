@@ -34,7 +34,8 @@ class SharedKinds:
         self.cases = SubjectCases(node)
         self.receipts = ErasureReceipts(node)
         self.captures = Captures(node)
-        self.imports = ImportHistory(node)
+        self.erasures = ErasedPassages(node)
+        self.imports = ImportHistory(node, self.erasures)
         for kind in (
             self.projects,
             FormerTrees(node),
@@ -51,7 +52,6 @@ class SharedKinds:
             self.imports,
         ):
             node.standbys.add(kind)
-        self.erasures = ErasedPassages(node)
         node.standbys.digests.add(self.erasures)
         self.abandoned = AbandonedCopies(node)
         node.standbys.digests.add(self.abandoned)

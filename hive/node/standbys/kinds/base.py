@@ -18,6 +18,7 @@ from hive.node.facades.all import Facades
 from hive.node.facades.network import Network
 from hive.node.home import Home
 from hive.node.postponed import PostponedSteps
+from hive.node.projects.bindings import Binding
 from hive.node.projects.projects import Projects
 from hive.node.standbys.kind import Kind, Row, SavedNode
 from hive.node.standbys.service import Standbys
@@ -28,7 +29,7 @@ from hive.store.lmdb.store import LmdbStore
 from hive.trust.verification.state import TrustState
 
 
-class SharingNode(Protocol):
+class SharingNode(Binding, Protocol):
     """The parts of a node that these kinds need."""
 
     access: AccessPolicy

@@ -6,7 +6,8 @@ restore and a move also append to it. Invariants:
 - A block is on disk before it is offered to another node.
 - Only erasures are accepted. Any other entry could make a sync end memories.
 - A row names its namespace, so it goes only to the regions that may hold that namespace.
-- The set only grows, except that a retired namespace's blocks are neither offered nor accepted.
+- The set only grows, except that a retired namespace's blocks are neither offered nor accepted,
+  and that a standby deletes those that it has handed over.
 - A forget only appends. The file is read once, when another node or an import first needs it.
 """
 
@@ -173,6 +174,18 @@ class ErasedPassages(Kind):
     def read(self, key: bytes) -> Row | None:
         row = self._rows.get(key)
         return None if row is None or self._is_retired(row.namespaces[0]) else row
+
+    async def drop(self, keys: Iterable[bytes]) -> None:
+        """Removes from memory the blocks that were erased from the file."""
+        async with self._lock:
+            rows = [self._rows.pop(key) for key in keys if key in self._rows]
+            for row in rows:
+                self._size_bytes -= len(row.value.partition(b" ")[2])
+            for name in dict.fromkeys(row.namespaces[0] for row in rows):
+                self._indexes.pop(name, None)
+                left = (row for row in self._rows.values() if row.namespaces == (name,))
+                self._unindexed[name] = [row.key for row in left]
+        self._node.standbys.digests.changed(self.name, [row.key for row in rows])
 
     def _is_retired(self, namespace: str) -> bool:
         return self._node.access.policies.is_retired(namespace)
