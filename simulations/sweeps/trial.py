@@ -40,7 +40,7 @@ from ..engine.topology import (
 )
 from ..fleet.carrying import Plan, with_whole_cells
 from ..fleet.sample import PlannedNode, partial_cells, require_cell_sizes
-from ..fleet.world import FleetWorld
+from ..fleet.world import CLUSTER_FORMING_US, FleetWorld
 from ..nodes.captures.generator import draw_capture_script
 from ..nodes.coordination.faults import draw_fault_script
 from ..nodes.floods.generator import draw_flood_script
@@ -523,6 +523,12 @@ class Trial:
         """Starts the nodes 100 ms apart. Each bootstraps from up to three running nodes."""
         stream = Stream(_key(self.case.seed), "bootstrap")
         absent = [fault.node for fault in self.case.faults if isinstance(fault, Absent)]
+        scenario = self.case.scenario
+        if isinstance(self.world, FleetWorld) and scenario.world.partial_cell_count:
+            self.world.start_clusters()
+            self._run_until(min(CLUSTER_FORMING_US, scenario.phases.warm_s * SECOND_US // 2))
+            self.world.join_clusters()
+            return
         if isinstance(self.world, FleetWorld):
             self.world.start_joined([x for x in self.world.nodes if x.number not in absent])
             return
