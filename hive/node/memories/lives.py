@@ -41,7 +41,9 @@ class Lives:
             return None if whole and reader.has_relatives(id) else reader.of(held, count)
 
         life = await self.read(namespace, unless_long, org=org, is_quick=True)
-        return life or await self.read(namespace, lambda reader: reader.of(held, count), org=org)
+        if life is not None:
+            return life
+        return await self.read(namespace, lambda reader: reader.of(held, count), org=org)
 
     async def is_only_version(self, held: Held) -> bool:
         """True if a stored delta is certainly a new memory that has no other version."""
