@@ -165,7 +165,7 @@ def test_handling_events_inline_resumes_the_readers_whose_frames_were_handled() 
             nursery.cancel_scope.cancel()
         resident.carrier.close()
 
-    trio.run(main)
+    trio.run(main, clock=trio.testing.MockClock())  # it stands still, so no timer wakes the loop
 
 
 class Flawed:
