@@ -18,7 +18,7 @@ from hive.custody.passphrase import Passphrase
 from hive.errors import HiveError, StateError, innermost
 from hive.federation.invites import OrgInvite, parse_invite
 from hive.memory.namespaces import COMMONS
-from hive.moving.plan import Offer, Plan
+from hive.moving.plan import Offer, Plan, assertions_of
 from hive.moving.settings import dropped_settings, keeps_residency
 from hive.moving.switch import KEPT_FOLDER, Switch
 from hive.moving.transfer import transfer
@@ -91,6 +91,10 @@ def found_and_move(session: Session, typed: dict[str, Any], options: MoveOptions
     kept = {"name": old.name, "org_name": survey["org"], "region": survey["region"]}
     listen = format_address((old.listen, old.tls_port))
     founding: dict[str, Any] = kept | {"listen": listen, "advertise": old.advertise} | typed
+    held = assertions_of(*(agent for agent in survey["agents"] if not agent["revoked"]))
+    assertions = founding["assertions"] = tuple(
+        dict.fromkeys((*typed.get("assertions", ()), *held))
+    )
     org, begun = founding["org_name"], switch.new.settings() if switch.new.exists else None
     rights = tuple((name, ALL_ACTIONS) for name in founding["namespaces"] or (org, COMMONS))
     is_same = begun and not begun.bootstrap and begun.namespace == rights[0][0]
@@ -103,7 +107,9 @@ def found_and_move(session: Session, typed: dict[str, Any], options: MoveOptions
     options = replace(
         options, listen=founding["listen"], advertise=founding["advertise"], proxy=old.proxy
     )
-    offer = Offer(federation, org, "", (), rights, (COMMONS,), is_new_org=True)
+    offer = Offer(
+        federation, org, "", (), rights, (COMMONS,), is_new_org=True, assertions=assertions
+    )
     _move(session, offer, survey, passphrase, options, found)
 
 
@@ -311,6 +317,14 @@ def _described(plan: Plan, switch: Switch, network: NodeConfig, *, is_brief: boo
         if each["name"] in plan.agents and not each["custody_class"].startswith("file")
     ]:
         lines.append(f"The new keys of these agents are not in a device: {_some(outside)}.")
+    if uncertified := [
+        each["name"]
+        for each in survey["agents"]
+        if each["name"] in plan.agents and plan.kept_assertions(each) != assertions_of(each)
+    ]:
+        lines.append(
+            f"These agents lose assertions, which a policy may require: {_some(uncertified)}."
+        )
     if plan.widened_agents:
         lines.append(f"{plan.default_agent} gains rights, so its tokens are not kept.")
     if not (survey["is_personal"] or plan.is_following or survey.get("is_issuer", True)):

@@ -46,6 +46,8 @@ class Offer:
     shared: tuple[str, ...]
     """Prefixes that other organisations are known to own too."""
     is_new_org: bool
+    assertions: tuple[str, ...] = ()
+    """What the new node may assert of an agent, under each of `rights`."""
     is_standby: bool = False
     personal: str = ""
     """The inviter's personal namespace, if the invite is for their own machine."""
@@ -64,14 +66,25 @@ class Offer:
             org = OrgInvite.from_body_untrusted(body)
             rights = tuple((name, ALL_ACTIONS) for name in org.namespaces)
             shared = (COMMONS, *org.shared)
-            return cls(org.federation.hex(), org.name, "", org.addresses, rights, shared, True)
+            return cls(
+                org.federation.hex(),
+                org.name,
+                "",
+                org.addresses,
+                rights,
+                shared,
+                is_new_org=True,
+                assertions=org.assertions,
+            )
         body = body if kind else split_checkpoint(unarmour(INVITE, untrusted.encode()))[0]
         node = Invite.from_body_untrusted(body)
-        rights = tuple((x.prefix, x.actions) for x in node.capabilities if x.actions & ISSUE_AGENT)
+        issuable = [right for right in node.capabilities if right.actions & ISSUE_AGENT]
+        rights = tuple((right.prefix, right.actions) for right in issuable)
         if node.kind != "node" or not rights:
             hint = "ask for `hive invite NAME --writer` or `hive invite NAME --kind org`"
             raise ConfigError("this invite does not let a node issue agents", hint=hint)
         federation = node.federation.hex()
+        assertions = set.intersection(*(set(right.assertions) for right in issuable))
         return cls(
             federation,
             node.org,
@@ -80,6 +93,7 @@ class Offer:
             rights,
             (COMMONS,),
             is_new_org=False,
+            assertions=tuple(sorted(assertions)),
             is_standby=has_standby_mark(node.capabilities),
             personal=personal_namespace(node.capabilities),
         )
@@ -143,6 +157,7 @@ class Plan:
             each["name"]
             for each in survey["agents"]
             if each["name"] != default_agent and self._is_unrestricted(each, DEFAULT_ACTIONS)
+            if not self.kept_assertions(each)
         }
         """The agents that were issued without `--allow`. They get the new home's default rights."""
         self.agents = {
@@ -186,6 +201,17 @@ class Plan:
             for agent in self.survey["agents"]
             if gets_shared or agent["name"] in self.offer.taken_names
         }
+
+    def kept_assertions(self, agent: View) -> tuple[str, ...]:
+        """The agent's assertions that the new node may make too.
+
+        An organisation that a personal home joins has not vouched for that home's agents. The
+        default agent gets the invite's rights without any.
+        """
+        is_own_org = self.offer.is_new_org or not self.survey["is_personal"]
+        if not is_own_org or agent["name"] == self.default_agent:
+            return ()
+        return tuple(each for each in assertions_of(agent) if each in self.offer.assertions)
 
     def _had(self, agent: View, name: str, bits: int) -> bool:
         return any(
@@ -274,15 +300,18 @@ class Plan:
     def _capabilities_of(self, agent: View) -> list[Mapping[str, Any]] | None:
         """A restricted agent keeps its rights under the new names; None if none are left."""
         is_unrestricted = self._is_unrestricted(agent) or agent["name"] in self.with_default_rights
-        if is_unrestricted or agent["name"] == self.default_agent:
+        assertions = self.kept_assertions(agent)
+        if (is_unrestricted and not assertions) or agent["name"] == self.default_agent:
             return []
+        rights = zip(self._rights_of(agent), agent["capabilities"], strict=True)
         kept: list[Mapping[str, Any]] = [
             {
                 "prefix": self.namespace(prefix),
                 "actions": names_of(bits & self._actions),
                 "regions": regions,
+                "assertions": [each for each in assertions if each in right["assertions"]],
             }
-            for prefix, bits, regions in self._rights_of(agent)
+            for (prefix, bits, regions), right in rights
             if bits & self._actions
         ]
         return kept or None
@@ -332,3 +361,9 @@ def shared_error(namespace: str) -> NotPermitted:
 
 def _root(namespace: str) -> str:
     return namespace.partition("/")[0]
+
+
+def assertions_of(*agents: View) -> tuple[str, ...]:
+    """The assertions on any capability of these agents."""
+    rights = (right for agent in agents for right in agent["capabilities"])
+    return tuple(sorted({each for right in rights for each in right["assertions"]}))

@@ -21,10 +21,9 @@ from hive.api.policy.actions import refresh
 from hive.api.policy.policies import policy_propose
 from hive.custody.keyfile import write_private
 from hive.errors import StateError
-from hive.moving.plan import Plan
+from hive.moving.plan import Plan, assertions_of
 from hive.node import config
 from hive.node.node import Node
-from hive.node.presentation.views import View
 from hive.node.toml_text import edited
 from hive.policy import cedar, document
 from hive.policy.model import Approval, Policy, Request
@@ -128,25 +127,28 @@ class MovedPolicies:
         return Approval(approvers, min(old.threshold, len(approvers)), old.actions)
 
     def _require_same_denials(self, old: Policy, new: Policy) -> None:
-        """An agent moves without its assertions, and a pattern can miss a new name."""
+        """An agent can lose an assertion, and a pattern can miss a new name."""
         plan = self._plan
         if new.rules == old.rules and new.namespace == old.namespace:
-            agents = [x for x in plan.survey["agents"] if _assertions(x)]
+            agents = [x for x in plan.survey["agents"] if assertions_of(x)]
         else:
             agents = plan.survey["agents"]
         stored = (x for x in plan.survey["namespaces"] if covers_namespace(old.namespace, x))
         names = dict.fromkeys((old.namespace, *islice(stored, SAMPLE_COUNT)))
         for agent in (agent for agent in agents if agent["name"] in plan.agents):
             for name in names:
-                who = plan.survey["org"], agent["name"], self._old.own.region, _assertions(agent)
+                who = plan.survey["org"], agent["name"], self._old.own.region, assertions_of(agent)
                 before = Request("recall", name, *who)
                 after = replace(
-                    before, namespace=plan.namespace(name), org=plan.offer.org, assertions=()
+                    before,
+                    namespace=plan.namespace(name),
+                    org=plan.offer.org,
+                    assertions=plan.kept_assertions(agent),
                 )
                 if cedar.denial(old.rules, before) and not cedar.denial(new.rules, after):
                     raise StateError(
                         f"the policy of {old.namespace} would no longer keep {agent['name']} "
-                        f"from reading {name}, because names change and assertions do not move",
+                        f"from reading {name}, because names change or it loses an assertion",
                         hint="add a rule there that forbids it by `principal.name`, or revoke "
                         "that agent. Then repeat the move",
                     )
@@ -240,15 +242,19 @@ def _plain(value: object) -> object:
 
 def _for_reading(policy: Policy) -> Policy:
     """The part of a policy that must be in force before other nodes get the namespace."""
-    rules = cedar.split_rules(policy.rules)
-    is_allow_list = any(cedar.parse_rule(rule)["effect"] == "permit" for rule in rules)
-    kept = [rule.text for rule in rules if is_allow_list or _may_concern_reads(rule)]
     return Policy(
         namespace=policy.namespace,
         regions=policy.regions,
         audit_reads=policy.audit_reads,
-        rules="\n".join(kept),
+        rules="\n".join(read_rules(policy)),
     )
+
+
+def read_rules(policy: Policy) -> list[str]:
+    """The text of each rule that can decide a read."""
+    rules = cedar.split_rules(policy.rules)
+    is_allow_list = any(cedar.parse_rule(rule)["effect"] == "permit" for rule in rules)
+    return [rule.text for rule in rules if is_allow_list or _may_concern_reads(rule)]
 
 
 def _may_concern_reads(rule: cedar.Rule) -> bool:
@@ -273,7 +279,3 @@ def _is_as_strict(active: Policy, wanted: Policy) -> bool:
         and needs_approval <= set(active.approval.actions if active.approval else ())
         and all(rule.text in active.rules for rule in cedar.split_rules(wanted.rules))
     )
-
-
-def _assertions(agent: View) -> tuple[str, ...]:
-    return tuple(sorted({x for right in agent["capabilities"] for x in right["assertions"]}))

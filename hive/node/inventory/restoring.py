@@ -24,7 +24,7 @@ from hive.node.credentials.stored import RULES_META
 from hive.node.home import Home
 from hive.node.identity.last_contact import CONTACT_META
 from hive.node.identity.provisioning import complete_template, names_federation
-from hive.node.identity.records import REVOCATIONS_KEPT, is_copied
+from hive.node.identity.records import REVOCATIONS_KEPT
 from hive.node.index_files import remove_index
 from hive.node.inventory.declarations import GOVERNANCE_LOG, INVITES
 from hive.node.inventory.files import files_that_are, restore_missing_files
@@ -41,6 +41,7 @@ from hive.store.backups.backup import (
     restore,
     verify_backup,
 )
+from hive.store.backups.marks import RESTORED
 from hive.store.errors import DiskFull, OutOfMemory, fault_of
 from hive.store.lmdb.folder import previous_stores, replace_store, replacement_path
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
@@ -145,7 +146,7 @@ def _keep_restrictions(
     home: Home, newer: LmdbStore | None, staged: Path, say: Callable[[str], None]
 ) -> None:
     """Carries over who may sign in or join, and whether the revocations can be relied on."""
-    is_current = newer and newer.directory == home.store and not is_copied(home, newer)
+    is_current = newer and newer.directory == home.store and _has_all_revocations(home, newer)
     writes = [PutMeta(REVOCATIONS_KEPT, b"1" if is_current else b"")]
     if newer and is_current:
         names = CONFIRMATION_META, RULES_META, CONTACT_META, *INVITES.meta
@@ -159,6 +160,11 @@ def _keep_restrictions(
     size_max = max(LmdbStoreConfig().map_bytes_max, (staged / DATA_FILE).stat().st_size)
     with LmdbStore(staged, LmdbStoreConfig(map_bytes_max=size_max)) as restored:
         restored.apply(writes)
+
+
+def _has_all_revocations(home: Home, store: LmdbStore) -> bool:
+    """Whether the node last ran on this store. A volume that is only mounted anew counts."""
+    return not store.meta(RESTORED) and (home.is_original(store) or home.has_same_file(store))
 
 
 def swap_in_staged(path: Path) -> Path | None:

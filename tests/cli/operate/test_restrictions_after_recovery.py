@@ -7,10 +7,12 @@ import shutil
 
 import pytest
 
+from hive.api.admin import moving
 from hive.node import home as homes
 from hive.node.home import Home
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore
+from tests.support.cli.shell import Laptop
 
 NO_CLERK = """
 rules = '''@id("no-clerk") forbid (principal, action == Hive::Action::"recall", resource)
@@ -86,6 +88,37 @@ def test_a_volume_that_is_mounted_anew_keeps_its_tokens(laptop, monkeypatch):
         monkeypatch.setattr(homes, "_machine_id", lambda name=container: name)
         laptop.ask("forget", laptop.ask("remember", f"In the {container} container")["id"])
         assert not doubted_before_ms(laptop)
+
+
+@pytest.mark.parametrize("is_copy", [False, True], ids=["mounted anew", "copied"])
+def test_a_restore_in_a_container_doubts_only_a_copy(laptop, tmp_path, monkeypatch, is_copy):
+    laptop.ask("token", "create", "--agent", "me")
+    laptop.ask("backup", str(tmp_path / "monday"))
+    if is_copy:
+        replace_by_copy(laptop)
+    monkeypatch.setattr(homes, "_machine_id", lambda: "the container that restores")
+    laptop.ask("restore", str(tmp_path / "monday"))
+    monkeypatch.setattr(homes, "_machine_id", lambda: "the next container")
+    laptop.ask("remember", "The node takes its identity")
+    assert bool(doubted_before_ms(laptop)) == is_copy
+
+
+def test_a_move_keeps_the_assertions_that_a_read_rule_depends_on(tmp_path):
+    laptop = Laptop(tmp_path / "clinic")
+    laptop.ask("init", "--listen", "127.0.0.1:0", "--assertion", "doctor", "--assertion", "temp")
+    add_patient_and_clerk(laptop)
+    everything = "--allow", "home=all", "--allow", "commons=all"
+    laptop.ask("agent", "issue", "ann", *everything, "--assertion", "doctor")
+    laptop.ask("agent", "issue", "bob", *everything, "--assertion", "doctor", "--assertion", "temp")
+    rules = """rules = '''
+@id("doctors") forbid (principal, action == Hive::Action::"recall", resource)
+unless { principal.assertions.contains("doctor") && !principal.assertions.contains("temp") };'''"""
+    set_policy(laptop, "home/patients", rules)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(moving, "needs_new_federation", lambda *_: True)  # as after a theft
+        laptop.ask("init", "--move", "--yes")
+    assert texts(laptop, "-a", "ann") == ["Ada has an ear infection"]
+    assert texts(laptop, "-a", "bob") == texts(laptop, "-a", "clerk") == []
 
 
 def doubted_before_ms(laptop):

@@ -60,14 +60,15 @@ def changed(field):
     return abs(field.default - 1) if isinstance(field.default, int) else "changed"
 
 
-def agent(name, prefixes=("home", "commons"), actions=ALL, regions=()):
-    rights = [{"prefix": x, "actions": actions, "regions": list(regions)} for x in prefixes]
+def agent(name, prefixes=("home", "commons"), actions=ALL, regions=(), assertions=()):
+    limits = {"actions": actions, "regions": list(regions), "assertions": list(assertions)}
+    rights = [{"prefix": prefix, **limits} for prefix in prefixes]
     plain = {"revoked": False, "origin": "", "key": "keyring"}
     return {"name": name, "inception": name, "capabilities": rights, **plain}
 
 
-def plan_of(*agents, is_new_org=True, **survey):
-    offer = Offer("cd", "acme", "", (), (("acme", ALL_ACTIONS),), ("commons",), is_new_org)
+def plan_of(*agents, is_new_org=True, offered=(), **survey):
+    offer = Offer("cd", "acme", "", (), (("acme", ALL_ACTIONS),), ("commons",), is_new_org, offered)
     plain = {"owned": ["home", "commons"], "namespaces": {}, "actions": 0, "is_personal": True}
     return Plan(offer, {**plain, "agents": list(agents), **survey}, "acme", "ann")
 
@@ -121,6 +122,19 @@ def test_an_agent_stays_confined_to_its_regions():
     plan = plan_of(*agents, regions=["us", "eu"])
     assert [each["regions"] for each in plan.agents["eu"]] == [["eu"], ["eu"]]
     assert plan.agents["both"] == []
+
+
+@pytest.mark.parametrize(
+    ("is_new_org", "is_personal", "kept"),
+    [(True, True, ["doctor"]), (False, False, ["doctor"]), (False, True, [])],
+    ids=["a new organisation", "a following node", "a person joins a company"],
+)
+def test_an_agent_keeps_the_assertions_that_its_own_organisation_may_make(
+    is_new_org, is_personal, kept
+):
+    certified = agent("eve", ["home/patients"], assertions=["doctor", "auditor"])
+    plan = plan_of(certified, is_new_org=is_new_org, offered=("doctor",), is_personal=is_personal)
+    assert [right["assertions"] for right in plan.agents["eve"]] == [kept]
 
 
 def test_a_restricted_default_agent_that_gains_rights_loses_its_tokens():
