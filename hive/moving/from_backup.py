@@ -28,6 +28,7 @@ from hive.moving.backup_node import backup_node
 from hive.moving.copying import Copier
 from hive.moving.import_history import copy_import_history, rename_import_history
 from hive.moving.plan import Offer, Plan
+from hive.moving.policies import read_rules
 from hive.moving.reissues import Reissues
 from hive.moving.transfer import Progress, operator_call, require_private
 from hive.node.config import NodeConfig
@@ -143,6 +144,7 @@ async def _import(old: Node, new: Node, request: BackupImport, shown: Progress) 
     require_private(new, plan)
     if not request.namespace:
         _require_same_limits(old, new, plan)
+        _require_same_readers(old, new, plan)
     await copier.require_allowed()
     copier.require_retained()
 
@@ -185,6 +187,27 @@ def _require_same_limits(old: Node, new: Node, plan: Plan) -> None:
                 "here; nothing was imported",
                 hint=f"set `retention` for {destination} in config.toml, {_NAME_DESTINATION}",
             )
+
+
+def _require_same_readers(old: Node, new: Node, plan: Plan) -> None:
+    """Raises if a memory would lose a policy's read rule or its read log."""
+    for name in plan.survey["namespaces"]:
+        destination = plan.namespace(name)
+        here = _read_restrictions(new, destination)
+        if missing := [each for each in _read_restrictions(old, name) if each not in here]:
+            raise NotPermitted(
+                f"a policy restricted reads of {name}, unlike {destination} here; nothing was "
+                "imported",
+                hint=f"give {destination} a policy with the following, {_NAME_DESTINATION}:\n"
+                + "\n".join(missing),
+            )
+
+
+def _read_restrictions(node: Node, namespace: str) -> list[str]:
+    """As a policy file has them."""
+    policies = node.access.policies.of(namespace).in_force[-1].policies
+    audited = ["audit_reads = true"] if any(policy.audit_reads for policy in policies) else []
+    return [*audited, *(rule for policy in policies for rule in read_rules(policy))]
 
 
 async def _carry_histories(old: Node, importer: Call, plan: Plan) -> None:

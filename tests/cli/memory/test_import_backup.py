@@ -142,6 +142,27 @@ def test_a_limit_of_the_lost_home_is_not_dropped_unasked(old, tmp_path, rule):
     assert new.ask("import", backup)["imported"] == 1
 
 
+def test_a_read_rule_of_the_lost_home_is_not_dropped_unasked(old, tmp_path):
+    def restrict(home, rule):
+        file = tmp_path / "policy.toml"
+        file.write_text(f"namespace = 'home/patients'\nrules = '''{rule}'''")
+        home.ask("policy", "propose", str(file), "--approve")
+
+    old.ask("remember", "Ada is ill", "-n", "home/patients")
+    restrict(
+        old,
+        '@id("no-clerk") forbid (principal, action, resource) when { principal.name == "clerk" };',
+    )
+    backup = backed_up(old)
+    new = new_home(tmp_path, "new")
+
+    refused = new.type("import", backup)
+    assert refused.exit_code
+    assert texts(new) == []
+    restrict(new, refused.stderr[refused.stderr.index("@id") :])
+    assert new.ask("import", backup)["imported"] == 1
+
+
 def test_a_shared_destination_and_the_backups_own_home_are_refused(old, tmp_path):
     old.ask("remember", "Pump seven leaks")
     backup = backed_up(old)
