@@ -641,6 +641,11 @@ class Call:
             raise NotFound(f"nothing on this node has the id {prefix}", hint=hint)
         if not found:
             hint = "see `hive log` for ids"
+            if self.sees_everything and (previous := self.node.home.replaced_stores):
+                hint = (
+                    f"a restore may have left it in {previous[0]}: run `hive repair --from` with "
+                    "that folder, and repeat this"
+                )
             if self.scope.has_scope_id and self.scope.confines_ids:
                 hint = f"only {self.scope.name} was searched: check `namespace` and `scope_id`"
             raise NotFound(f"nothing on this node has the id {prefix}", hint=hint)

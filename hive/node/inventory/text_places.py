@@ -35,7 +35,7 @@ from hive.protocol.policy.queued_writes import outbox_as_in
 from hive.protocol.policy.retirement import PURGED, tombstones
 from hive.protocol.ports import Write, all_cut_offs
 from hive.store.backups.carried_over import cut_offs_as_in, logs_as_in
-from hive.store.backups.previous_store import Note, erase_in, erasures_of
+from hive.store.backups.previous_store import Note, erase_in
 from hive.store.errors import fault_of
 from hive.store.import_history import has_plain_names, marks_file, remove_plain_names
 from hive.store.import_log import ImportLog
@@ -307,13 +307,15 @@ class OldStores(_NodePlace):
         """The previous stores that have not had the latest erasures."""
         folders = previous_stores(self._node.home.store).values()
         stores = [folder for folder in folders if (folder / DATA_FILE).is_file()]
-        return [folder for folder in stores if Note.of(folder).erasures != erasures_of(self._store)]
+        is_expired = self._node.retention.may_erase
+        return [folder for folder in stores if Note.of(folder).is_outdated(self._store, is_expired)]
 
     async def review(self) -> None:
-        org_of, checkpoint = self._node.trust.org_of, trio.from_thread.check_cancelled
+        rules = self._node.trust.org_of, self._node.retention.may_erase
+        checkpoint = trio.from_thread.check_cancelled
         for folder in () if self._store.is_read_only else self._outdated():
             try:
-                await trio.to_thread.run_sync(erase_in, folder, self._store, org_of, checkpoint)
+                await trio.to_thread.run_sync(erase_in, folder, self._store, *rules, checkpoint)
             except (HiveError, OSError) as error:  # the pass goes on, and receipts wait
                 self._node.log.write("error", "erasure_failed", reason=f"{folder}: {error}")
 

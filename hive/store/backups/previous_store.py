@@ -1,8 +1,9 @@
 """Applies a node's erasures to a store that a restore or a repair moved aside.
 
-That store may have the last copy of a write, so it loses only the bodies that the node has erased.
-The file `erased-up-to` in its folder says which erasures it has had, and whether it has texts that
-the node's own store lacks. Without that file, the next pass reads the whole store again.
+That store may have the last copy of a write, so it loses only the bodies that the node has erased
+or that have expired. The file `erased-up-to` in its folder says which erasures it has had, whether
+it has texts that the node's own store lacks, and which of those expire first. Without that file,
+the next pass reads the whole store again.
 """
 
 from __future__ import annotations
@@ -12,10 +13,12 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hive import files
-from hive.errors import StateError, StoreError
+from hive.errors import MalformedFrame, StateError, StoreError
 from hive.memory.deltas.authority import OrgOf
-from hive.memory.deltas.delta import PERMANENT_KINDS, Delta
+from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Header
+from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import State
+from hive.memory.reissue import first_signed_ms
 from hive.protocol.limits.quota import NOTHING_COUNTED
 from hive.protocol.persistence.cut_off import predecessors
 from hive.protocol.policy.held_outcomes import SLOT_PREFIX, Drops
@@ -33,6 +36,9 @@ from hive.wire.ids import DeltaId, RecordId
 NOTE_FILE: Final = "erased-up-to"
 _PAGE_COUNT: Final = 256
 
+IsExpired = Callable[[Header], bool]
+"""Whether a delta's own expiry or its retention period has passed, by the confirmed time."""
+
 
 class Note(NamedTuple):
     """The contents of `NOTE_FILE`."""
@@ -41,14 +47,26 @@ class Note(NamedTuple):
     """The value of `erasures_of` before the last pass."""
     has_other_text: bool = True
     """Also true for a store that is too damaged to read."""
+    first_to_expire: tuple[Header, ...] = ()
+    """Of those texts: the one with the earliest expiry, and the oldest of each namespace."""
 
     @classmethod
     def of(cls, folder: Path) -> Note:
         try:
-            erasures, _, flag = (folder / NOTE_FILE).read_text("ascii", "replace").partition(" ")
-        except OSError:
+            erasures, flag, *rest = (folder / NOTE_FILE).read_text("ascii").split(" ")
+            headers = tuple(Header.from_body_untrusted(bytes.fromhex(each)) for each in rest)
+        except (OSError, ValueError, MalformedFrame):
             return cls()
-        return cls(erasures, flag != "0")
+        return cls(erasures, flag != "0", headers)
+
+    def save(self, folder: Path) -> None:
+        headers = (header.to_body().hex() for header in self.first_to_expire)
+        text = " ".join((self.erasures, f"{self.has_other_text:d}", *headers))
+        files.replace_file(folder / NOTE_FILE, text.encode())
+
+    def is_outdated(self, store: LmdbReader, is_expired: IsExpired) -> bool:
+        """Whether another pass may have something to erase."""
+        return self.erasures != erasures_of(store) or any(map(is_expired, self.first_to_expire))
 
 
 def erasures_of(store: LmdbReader) -> str:
@@ -59,10 +77,16 @@ def erasures_of(store: LmdbReader) -> str:
     return "-".join(map(str, counts))
 
 
-def erase_in(folder: Path, store: LmdbStore, org_of: OrgOf, checkpoint: Callable[[], None]) -> None:
-    """Erases in a previous store what `store` has erased. Raises `HiveError` and `OSError`.
+def erase_in(
+    folder: Path,
+    store: LmdbStore,
+    org_of: OrgOf,
+    is_expired: IsExpired,
+    checkpoint: Callable[[], None],
+) -> None:
+    """Erases in a previous store what `store` has erased, and what has expired.
 
-    `checkpoint` runs often, and may raise.
+    `checkpoint` runs often, and may raise. Raises `HiveError` and `OSError`.
     """
     data = folder / DATA_FILE
     if data.samefile(store.directory / DATA_FILE):  # a killed restore left a hard link
@@ -72,22 +96,34 @@ def erase_in(folder: Path, store: LmdbStore, org_of: OrgOf, checkpoint: Callable
         require_sound_file(data, was_killed=False)
         require_sound_pages(data)
         with LmdbStore(folder, store.config) as previous:
-            has_other_text = _Pass(previous, store, org_of).run(checkpoint)
+            erasing = _Pass(previous, store, org_of, is_expired)
+            has_other_text = erasing.run(checkpoint)
+            note = Note(erasures, has_other_text, erasing.first_to_expire)
     except (StateError, DiskFull, OutOfMemory):  # the next pass tries again
         raise
     except StoreError:
-        has_other_text = True
-    files.replace_file(folder / NOTE_FILE, f"{erasures} {has_other_text:d}".encode())
+        note = Note(erasures)
+    note.save(folder)
 
 
 class _Pass:
-    def __init__(self, previous: LmdbStore, store: LmdbReader, org_of: OrgOf) -> None:
+    def __init__(
+        self, previous: LmdbStore, store: LmdbReader, org_of: OrgOf, is_expired: IsExpired
+    ) -> None:
         self._previous = previous
         self._store = store
         self._org_of = org_of
+        self._is_expired = is_expired
+        self._oldest: dict[str, Header] = {}
+        self._earliest_expiry: Header | None = None
         self._retired = list(tombstones(store))
         self._forgotten: dict[DeltaId, tuple[str, bytes | None]] = {}
         """The namespace and organisation of each version that was forgotten since the restore."""
+
+    @property
+    def first_to_expire(self) -> tuple[Header, ...]:
+        """For `Note`, after `run`."""
+        return tuple(filter(None, (self._earliest_expiry, *self._oldest.values())))
 
     def run(self, checkpoint: Callable[[], None]) -> bool:
         """Returns whether texts remain that the node's store lacks."""
@@ -101,6 +137,7 @@ class _Pass:
                 erased.append(delta.id)
             elif delta.body and not self._has_text(delta.id):
                 has_other_text = True
+                self._note_remaining(delta.header)
         # A restore hands the outbox over, so a write that has left it was sent or erased.
         sent = [slot for slot in queued_slots(previous) if store.meta(slot) is None]
         for start in range(0, len(erased), _PAGE_COUNT):
@@ -111,6 +148,12 @@ class _Pass:
             rewrite(previous, checkpoint=checkpoint)
         draft = previous.meta_after(SLOT_PREFIX)
         return has_other_text or bool(draft and draft[0].startswith(SLOT_PREFIX))
+
+    def _note_remaining(self, header: Header) -> None:
+        oldest = self._oldest.get(header.namespace, header)
+        self._oldest[header.namespace] = min(oldest, header, key=first_signed_ms)
+        if expires_at_ms(header):
+            self._earliest_expiry = min(self._earliest_expiry or header, header, key=expires_at_ms)
 
     def _contents(self) -> Iterator[Delta]:
         """Every delta that can have a text. A version follows the one that it replaces."""
@@ -137,8 +180,10 @@ class _Pass:
         return is_forgotten
 
     def _has_ended(self, delta: Delta) -> bool:
-        """Whether the node has erased a delta for another reason, such as its expiry."""
+        """Whether the node has erased a delta for another reason, or would if it had it."""
         if any_covers_namespace(self._retired, delta.header.namespace):
+            return True
+        if not self._has_text(delta.id) and self._is_expired(delta.header):
             return True
         if held := self._store.delta(delta.id):
             return held.state is State.FORGOTTEN or is_dropped(self._store, held)
