@@ -15,7 +15,8 @@ from simulations.sweeps.trial import Trial, case_of
 
 class Governed:
     def __init__(self, nodes=3, voters=3, faults=0, shipped_timers=False, **world):
-        data = {"world": {"nodes": nodes, "network": "lan", **world}, "governance": {"voters": 1}}
+        world = {"nodes": nodes, "network": "lan", "root_holders": 16, **world}
+        data = {"world": world, "governance": {"voters": 1}}
         self.trial = Trial(case_of(of_plain(data, "test", SCENARIOS), 1))
         self.world, self.cluster = self.trial.world, self.trial.governance.cluster
         if shipped_timers:
