@@ -50,7 +50,8 @@ _STROKED: Final = dict(zip("\u00f8\u0142\u0111\u0131", "oldi", strict=True))
 _FULL_STOPS: Final = "\u061b\u061f\u06d4\u0964\u0965\u104b\u1362\u17d4\u3002"
 _COMMAS: Final = "\u060c\u3001"
 _COLOUR_CODE: Final = re.compile(r"\x1b\[[0-9;]*m")
-_WORD: Final = re.compile(r"(?:(?<![\w-])-(?=\d))?[^\x00-/:-@\[-`{-\x7f]+|[$%+<=>]")
+_LETTERS_OR_DIGITS: Final = r"[^\x00-/:-@\[-`{-\x7f]+"
+_WORD: Final = re.compile(rf"{_LETTERS_OR_DIGITS}|-(?<![\w-]-)(?=\d){_LETTERS_OR_DIGITS}|[$%+<=>]")
 """A sign belongs to its number, and a few symbols are words: "-5" and "< 5" are not "5"."""
 _HEADINGS: Final = re.compile(r"([^\n]*[^\n.!?])\n\n(?=.)")
 """An import puts these before each paragraph of a section."""

@@ -14,7 +14,7 @@ from numpy.typing import NDArray
 
 from hive.search.backend import Entry
 from hive.search.embedders.static import Embedder
-from hive.search.text.languages import detect
+from hive.search.text.languages import Language, detect
 
 
 def covers(embedder: Embedder, code: str) -> bool:
@@ -29,9 +29,11 @@ def is_multilingual(embedder: Embedder) -> bool:
     return languages is None or len(languages) > 1
 
 
-def entry_vectors(embedder: Embedder, entries: Sequence[Entry]) -> NDArray[np.int8]:
+def entry_vectors(
+    embedder: Embedder, entries: Sequence[Entry], languages: Sequence[Language]
+) -> NDArray[np.int8]:
     """`embed_covered`, except for entries that bring their vector."""
-    vectors = embed_covered(embedder, [entry.text for entry in entries])
+    vectors = _embed(embedder, [entry.text for entry in entries], languages)
     for row, entry in enumerate(entries):
         if entry.vector:
             vectors[row] = np.frombuffer(entry.vector, np.int8)
@@ -40,7 +42,13 @@ def entry_vectors(embedder: Embedder, entries: Sequence[Entry]) -> NDArray[np.in
 
 def embed_covered(embedder: Embedder, texts: Sequence[str]) -> NDArray[np.int8]:
     """One row for each text, which is zero if the model does not know its language."""
-    rows = [row for row, text in enumerate(texts) if covers(embedder, detect(text).code)]
+    return _embed(embedder, texts, list(map(detect, texts)))
+
+
+def _embed(
+    embedder: Embedder, texts: Sequence[str], languages: Sequence[Language]
+) -> NDArray[np.int8]:
+    rows = [row for row, language in enumerate(languages) if covers(embedder, language.code)]
     if len(rows) == len(texts):
         return embedder.embed(texts)
     vectors = np.zeros((len(texts), embedder.dimensions), dtype=np.int8)

@@ -71,6 +71,7 @@ from hive.search.storage.catalogue import (
     labels_of,
 )
 from hive.search.storage.shares import IndexShares
+from hive.search.text.languages import Language, detect
 from hive.store.postgres.database import Database
 from hive.store.postgres.halves import rewrite_entries
 from hive.store.postgres.schema import CLEAR_SEARCH, Connection
@@ -405,11 +406,12 @@ class PostgresIndex:
 
     def _insert(self, connection: Connection, batch: list[Entry], half: int) -> list[SketchRow]:
         """Inserts new entries, and returns the searchable ones as the sketch needs them."""
-        vectors = entry_vectors(self._embedder, batch)
+        languages = [detect(entry.text) for entry in batch]
+        vectors = entry_vectors(self._embedder, batch, languages)
         header = struct.pack(">HH", vectors.shape[1], 0)
         rows = [
-            _table_row(entry, header + vector.tobytes())
-            for entry, vector in zip(batch, vectors.astype(">f2"), strict=True)
+            _table_row(entry, language, header + vector.tobytes())
+            for entry, language, vector in zip(batch, languages, vectors.astype(">f2"), strict=True)
         ]
         sql = f"COPY entries ({', '.join(_COLUMNS)}) FROM STDIN (FORMAT BINARY)"
         with connection.cursor().copy(sql) as copy:
@@ -449,7 +451,7 @@ def _fetch_best(shortlist: Shortlist, estimate: Estimate, depth: int) -> Choice:
     return choice
 
 
-def _table_row(entry: Entry, vector: bytes) -> dict[str, Any]:
+def _table_row(entry: Entry, language: Language, vector: bytes) -> dict[str, Any]:
     """The values of `_COLUMNS` in their order, without the last."""
     row = entry.attributes
     name, position = split_source(row.source)
@@ -476,7 +478,7 @@ def _table_row(entry: Entry, vector: bytes) -> dict[str, Any]:
         "labels": labels,
         "fields": [path + value for path, value in row.fields],
         "label_terms": struct.pack(f"<{len(filtered)}I", *filtered),
-        "terms": entry_terms(entry).astype("<u4", copy=False).tobytes(),
+        "terms": entry_terms(entry, language).astype("<u4", copy=False).tobytes(),
         "embedding": vector,
     }
 

@@ -48,6 +48,7 @@ from hive.search.text.languages import (
     TRUNCATED,
     VIETNAMESE,
     WITH_VARIANTS,
+    Language,
     detect,
     is_function_word,
     script_of,
@@ -209,8 +210,11 @@ def terms(text: str) -> NDArray[np.uint32]:
     return np.array(_hashes(found), dtype=np.uint32)
 
 
-def variant_terms(text: str) -> list[int]:
-    """A text's language, its variants, parts of names, and `128GB` for `128 GB` and the reverse."""
+def variant_terms(text: str, language: Language | None = None) -> list[int]:
+    """A text's language, its variants, parts of names, and `128GB` for `128 GB` and the reverse.
+
+    `language` is `detect(text)`, if the caller has it.
+    """
     quantities = [
         number + unit if space else f"{number} {unit}"
         for number, space, unit in _QUANTITY.findall(text)
@@ -218,7 +222,7 @@ def variant_terms(text: str) -> list[int]:
     ]
     found = stem_terms(" ".join(quantities)) if quantities else []
     found += _name_parts(text)
-    language = detect(text)
+    language = language or detect(text)
     if language.code != ENGLISH:
         found.append(NOT_ENGLISH_TERM)
     for code in filter(LANGUAGE_TERMS.__contains__, language.candidates):

@@ -69,7 +69,10 @@ CODES: Final = (*LETTERS, *sorted(set(_SCRIPTS.values()) - {_LATIN}), OTHER)
 """Every language that `detect` can name, besides English."""
 _ENGLISH_WORDS: Final = frozenset(ENGLISH_WORDS.split("|"))
 PUNCTUATION: Final = "?!.,;:\"'()¿¡«»„“”\u061f\u060c\u0964\u037e"
-_ELISION: Final = re.compile("\\b(qu|[cdjlns])['\u2019](?=[aeéèêiouh])", re.IGNORECASE)
+# It starts with the apostrophe, because a search for that is several times faster.
+_ELISION: Final = re.compile(
+    "['\u2019](?:(?<=\\b[cdjlns].)|(?<=\\bqu.))(?=[aeéèêiouh])", re.IGNORECASE
+)
 
 
 class Language(NamedTuple):
@@ -115,7 +118,7 @@ def detect(text: str) -> Language:
 
 def split_elisions(text: str) -> str:
     """Makes two words of the French or Italian `l'eau`."""
-    return _ELISION.sub(r"\1 ", text)
+    return _ELISION.sub(" ", text)
 
 
 def is_function_word(word: str, code: str) -> bool:
