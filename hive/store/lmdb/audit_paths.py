@@ -51,6 +51,15 @@ def plant(grove: bytearray, index: int, count: int, path: Sequence[bytes]) -> bo
     return True
 
 
+def whole_grove(levels: Sequence[Sequence[bytes]]) -> bytes:
+    """What `plant` stores for all the audit paths of a tree, whose levels start at the leaves.
+
+    No path has the root, or the last hash of a level with an odd length.
+    """
+    stored = ([*level[:-1], _UNKNOWN] if len(level) % 2 else level for level in levels[:-1])
+    return b"".join(map(b"".join, stored))
+
+
 def pick(grove: bytes, index: int, count: int) -> tuple[bytes, ...]:
     """Reads a leaf's audit path from a stored tree."""
     places = path_places(index, count)

@@ -40,7 +40,15 @@ from hive.protocol.ports import (
 )
 from hive.protocol.state.digests import ChangedLeaves
 from hive.store.cut_off import CutOffWriter
-from hive.store.lmdb.blocks import is_block, is_pack, pack_block, pack_position, place_of, row_at
+from hive.store.lmdb.blocks import (
+    Place,
+    is_block,
+    is_pack,
+    pack_block,
+    pack_position,
+    place_of,
+    row_at,
+)
 from hive.store.lmdb.entries import STATE_BYTES, EntryReader, EntryWriter, identity_in, pack_alone
 from hive.store.lmdb.folded_forgets import unfold
 from hive.store.lmdb.id_index import IdWriter
@@ -300,20 +308,40 @@ class WriteTransaction:
         place = place_of(self._txn, self._tables, row)
         if place is None:
             raise StoreDamaged("an entry looks like a block", hint=DAMAGED_HINT)
-        tables, put = self._tables, self._txn.put
-        rows = EntryReader(self._txn, tables).unpack_all(number_key(place.first_row), place.value)
         if is_pack(place.value):
-            unfold(self._txn, tables, rows, self._ids)
-            self._forget_count = self._txn.stat(tables.forgets)["entries"]
+            self._replace_pack(place)
+        else:
+            self._replace_run(place.first_row, place.run)
+
+    def _replace_run(self, first_row: int, run: Joined) -> None:
+        known = self._chain(run.chain)
+        assert known is not None
+        self._delete(number_key(first_row), self._tables.log)  # see `overwrite`
+        entries = self._entries.pack_run(run, known[0])
+        for index, (entry, body) in enumerate(zip(entries, run.columns.bodies, strict=True)):
+            position = position_key(known[0], run.first_sequence + index)
+            self._put_split_row(first_row + index, position, entry, body)
+
+    def _replace_pack(self, place: Place) -> None:
+        tables = self._tables
+        rows = EntryReader(self._txn, tables).unpack_all(number_key(place.first_row), place.value)
+        unfold(self._txn, tables, rows, self._ids)
+        self._forget_count = self._txn.stat(tables.forgets)["entries"]
         self._delete(number_key(place.first_row), tables.log)  # see `overwrite`
         for held in rows:
-            key, delta = number_key(held.row), held.delta
+            delta = held.delta
             known = self._chain(delta.header.chain)
             assert known is not None
-            put(key, self._entries.pack(delta, held.state, known[0]), db=tables.log)
-            if delta.body:
-                put(key, delta.body, db=tables.bodies)
-            put(position_key(known[0], delta.header.sequence), key, db=tables.positions)
+            entry = self._entries.pack(delta, held.state, known[0])
+            position = position_key(known[0], delta.header.sequence)
+            self._put_split_row(held.row, position, entry, delta.body)
+
+    def _put_split_row(self, row: int, position: bytes, entry: bytes, body: bytes) -> None:
+        key = number_key(row)
+        self._txn.put(key, entry, db=self._tables.log)
+        if body:
+            self._txn.put(key, body, db=self._tables.bodies)
+        self._txn.put(position, key, db=self._tables.positions)
 
     def _append_to_chain(self, delta: Delta) -> int:
         head = _head_at(delta.id, delta.header)

@@ -1,4 +1,4 @@
-"""One delta of a block is read without decoding the others."""
+"""One delta of a block is read without decoding the others, and a split changes none of them."""
 
 from unittest.mock import patch
 
@@ -6,7 +6,8 @@ import pytest
 
 from hive.errors import StoreDamaged
 from hive.memory.deltas.run import joined
-from hive.store.lmdb import blocks
+from hive.store.lmdb import audit_paths, blocks
+from hive.wire import merkle
 
 pytestmark = pytest.mark.integration
 
@@ -51,3 +52,24 @@ def test_a_damaged_block_gives_the_intact_delta_or_what_decoding_all_of_it_gives
                 place = blocks.Place(1, damaged, 1)
                 found = outcome(blocks.Place.delta_without_proof, place)
                 assert found in (intact, outcome(from_the_whole_run, place)), at
+
+
+def test_a_forget_leaves_the_other_deltas_of_its_block_as_they_were(in_world):
+    @in_world
+    async def _(world):
+        store = world.node("acme-1").store
+        for count in (2, 3, 7, 64):
+            forgotten, *others = await write(world, count)
+            expected = list(map(store.delta, others))
+            await world.call("acme-1", "forget", ids=[forgotten.hex()])
+            assert list(map(store.delta, others)) == expected
+            assert not store.delta(forgotten).delta.body
+
+
+def test_a_whole_tree_is_stored_as_its_audit_paths_are():
+    for count in range(2, 65):
+        tree = merkle.levels([bytes([leaf]) for leaf in range(count)])
+        grove = bytearray()
+        for leaf in range(count):
+            assert audit_paths.plant(grove, leaf, count, merkle.path(tree, leaf))
+        assert audit_paths.whole_grove(tree) == grove
