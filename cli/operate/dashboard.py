@@ -17,7 +17,10 @@ from ..start.up import LOG_FILE
 @command("dashboard", example="hive dashboard")
 @click.option("--no-browser", is_flag=True, help="Only print the link.")
 @click.option(
-    "--port", type=click.IntRange(0, 65_535), default=0, help="The port.  [default: a free one]"
+    "--port",
+    type=click.IntRange(0, 65_535),
+    default=0,
+    help="The port.  [default: the last one, or a free one]",
 )
 @click.option(
     "--hours",

@@ -55,6 +55,7 @@ TOPICS: Final = (
     "audit.operations",
     "audit.access",
     "admin.dashboard",
+    "admin.dashboard_entries",
     "admin.dashboard_health",
     "admin.clock",
     "admin.confirmation",

@@ -370,6 +370,7 @@ def test_stored_text_leaves_only_by_its_type_and_never_after_its_erasure(in_worl
         for name in reads:  # first, because the writes replace the marked entries
             await run(name)
         assert checker.seen >= written
+        assert markers_in(await checker.check(Request("dashboard_entries", {"ids": ids})))
         await check_special_states(checker, samples, ids)
         for name in VALID_CALLS:
             if name not in (*reads, "stop"):

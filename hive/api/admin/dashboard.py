@@ -7,8 +7,9 @@ from typing import Annotated, Final, NotRequired, Protocol, TypedDict
 from hive.api.calls.arguments import Prefix
 from hive.api.calls.call import Call, CallScope
 from hive.api.calls.drafts import question
+from hive.api.calls.mistakes import namespace_warnings
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.results import Hit, NamespaceCount, Recollection
+from hive.api.calls.results import Hit, NamespaceCount, Recollection, Warned
 from hive.api.calls.schema import Range
 from hive.api.charters import org_names
 from hive.api.memories.reading import Count, recollection, taxonomy
@@ -63,7 +64,7 @@ class NamespaceView(NamespaceCount):
     policy: str | None
 
 
-class Namespaces(TypedDict):
+class Namespaces(Warned):
     """The namespace tree, each parent before its children."""
 
     namespaces: list[NamespaceView]
@@ -74,7 +75,7 @@ class Namespaces(TypedDict):
 @operation(cost=Cost.ANSWER)
 async def dashboard_open(
     call: Call,
-    port: Annotated[int, Range(0, 65_535), "0 keeps the current port or picks a free one."] = 0,
+    port: Annotated[int, Range(0, 65_535), "0 keeps the last port if it is free."] = 0,
     expires_in_s: Annotated[int, Range(1, 7 * 86_400)] = 12 * 3_600,
 ) -> DashboardLink:
     """Serve the dashboard on loopback, and create a token that reads everything on this node."""
@@ -98,6 +99,7 @@ async def dashboard_summary(call: Call) -> View:
             key: report[key]
             for key in ("node", "freshness", "writes", "policy", "forks", "stalled")
         },
+        "orgs": sorted(set(org_names(call.node).values())),
         "refusals": [
             {
                 "code": code,
@@ -117,6 +119,7 @@ async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Co
     """Search everything that this node stores. Unlike `recall`, it needs no agent."""
     call.scope = CallScope(prefix, is_internal=internal_namespaces(call))
     text, namespaces = question(text), call.namespaces(prefix)
+    call.warnings += namespace_warnings(call, prefix, {})
     if not (namespaces and text.strip()):
         return {"memories": []}
     asked = commands.Recall(Inception(b""), text, prefix, count, folds=True, now_ms=call.now_ms)
@@ -132,6 +135,7 @@ async def dashboard_namespaces(call: Call, prefix: Prefix = "") -> Namespaces:
     """List up to 1,000 namespaces with their counts, holders, regions and retention."""
     call.scope = CallScope(prefix, is_internal=internal_namespaces(call))
     node, names, tree = call.node, org_names(call.node), await taxonomy(call, prefix)
+    call.warnings += namespace_warnings(call, prefix, {})
 
     def view(counted: NamespaceCount) -> NamespaceView:
         name = counted["namespace"]

@@ -162,6 +162,17 @@ async def dependents(
     return {"dependents": items, "truncated": truncated or is_truncated, **gap}
 
 
+async def traced_items(call: Call, deltas: Sequence[Held]) -> list[LineageItem]:
+    """Deltas of this node as a lineage shows them, without following their relatives."""
+    relatives = [Relative(held.delta.id, 0, held) for held in deltas]
+
+    def read(reader: EvidenceReader) -> tuple[list[Traced], bool]:
+        return trace(reader, relatives), False
+
+    found, _, _ = await _read(call, read, None, "local", TIMEOUT_S)
+    return await paced_map(partial(_traced_item, call), found)
+
+
 def _written(
     store: StoreReader, authors: Collection[Inception], namespaces: Sequence[str]
 ) -> tuple[list[DeltaId], bool]:

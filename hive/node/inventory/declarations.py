@@ -628,7 +628,7 @@ INVENTORY: Final = (
         files=("peers", "peers.partial", "leaf.der", "join.letter", "agent-*.letter"),
     ),
     Item(
-        "The running node's socket, process id, build and log; temporary files",
+        "The running node's socket, process id, build, log and dashboard port; temporary files",
         Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
@@ -639,6 +639,7 @@ INVENTORY: Final = (
             "node.pid",
             "node.build",
             "node.log*",
+            "dashboard.port*",
             "staging.lock",
             ".gitignore",
             "config.partial",

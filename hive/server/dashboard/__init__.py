@@ -17,8 +17,11 @@ A dashboard token reads everything that the node stores. These choices protect i
 - The Content Security Policy allows only the node's files, and Trusted Types forbid HTML strings.
   Markup in a memory, name or comment stays text.
 
-The page is plain ES modules, with no build step. The node reads them when it opens the port. The
-browser tests need `chromium` on PATH, and their graph.png is the README's picture:
+The page is plain ES modules, with no build step. The node reads them when it opens the port.
+`page.js` keeps every view current. Views draw memories and links only through `entry.js`, and a
+result's notices through `notices.js`.
+
+The browser tests need `chromium` on PATH, and their graph.png is the README's picture:
 
     DASHBOARD_SCREENSHOTS=/tmp/screenshots pytest -m slow tests/server/dashboard
 

@@ -41,6 +41,8 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "resume_writes": "no client writes during a `skew` step",
     "dashboard_open": "it opens a real socket",
     "dashboard_close": "it closes a real socket",
+    "dashboard_entries": "it traces and renders entries through the code of `lineage`",
+    "dashboard_poll": "it returns no text",
     "dashboard_namespaces": "it has only counts",
     "dashboard_summary": "it has only counts",
     "namesakes": "it lists members, not memories",

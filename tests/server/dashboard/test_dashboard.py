@@ -13,6 +13,7 @@ from hive.errors import Unauthenticated
 from hive.server import dashboard
 from hive.server.dashboard.app import OPERATIONS
 from hive.testbed.loopback import free_addresses
+from tests.server.dashboard.helpers import reserved_port
 from tests.support.cli.shell import Laptop
 
 
@@ -52,7 +53,9 @@ def test_search_finds_a_memory_until_it_is_forgotten(laptop, http):
 
     id = laptop.ask("remember", "Pump seven was replaced")["id"]
     assert [(each["id"], each["author_name"]) for each in search()["memories"]] == [(id, "me")]
-    assert search(prefix="elsewhere") == {"memories": []}
+    elsewhere = search(prefix="elsewhere")
+    assert elsewhere["memories"] == []
+    assert "Did you mean" in elsewhere["warnings"][0]
     assert search(count=0)["status"] == 400
     laptop.ask("forget", id, "--yes")
     assert search() == {"memories": []}
@@ -118,6 +121,37 @@ def test_the_browser_gets_a_code_that_works_once(laptop, http, monkeypatch):
     assert http.post("/api/peers", headers=code).status_code == 401
     assert http.post("/session", headers=code).json() == {"token": token}
     assert http.post("/session", headers=code).status_code == 401
+
+
+def test_the_next_link_has_the_last_port_unless_it_is_taken(laptop):
+    def next_port():
+        laptop.ask("dashboard", "--close")
+        return urlsplit(laptop.ask("dashboard")["url"]).port
+
+    laptop.ask("dashboard", "--close")
+    port = reserved_port()
+    laptop.ask("dashboard", "--port", str(port))
+    assert next_port() == port
+    laptop.ask("dashboard", "--close")
+    with socket.create_server(("127.0.0.1", port)):
+        assert next_port() != port
+    (laptop.home / "dashboard.port").write_text("damaged")
+    assert next_port()
+
+
+def test_a_poll_reports_arrivals_and_entries_are_current(laptop, http):
+    def call(name, **arguments):
+        return http.post(f"/api/dashboard_{name}", json=arguments).json()
+
+    row = call("poll")["row"]
+    id = laptop.ask("remember", "Valve " * 50)["id"]
+    assert call("poll", after_row=row)["has_changed"]
+    (entry,) = call("entries", ids=[id, "0" * 64])["entries"]
+    assert (entry["state"], entry["is_cut"]) == ("live", True)
+    laptop.ask("forget", id, "--yes")
+    (entry,) = call("entries", ids=[id])["entries"]
+    assert (entry["state"], entry["text"]) == ("forgotten", "")
+    assert call("entries", ids=[id[:13]])["status"] == 400
 
 
 def test_close_frees_the_port_and_revokes_tokens(laptop):

@@ -4,18 +4,19 @@ import { badge, card, code, el, empty, filters, link, muted, table, time } from 
 
 const PAGE_COUNT = 100;
 
-export async function agents(page) {
-  const { name, assertion, after } = page.params;
-  const search = { params: { name, assertion }, go: (params) => page.go(params) };
-  page.add(filters(search, "Show", [["name", "Name starts with"], ["assertion", "Assertion"]]));
-  const found = await page.call("agents", { prefix: name, assertion, after, limit: PAGE_COUNT });
-  const headings = ["Agent", "State", "Rights", "Assertions", "Key", "Last call"];
-  page.add(
-    found.agents.length
-      ? card("Agents of this node", table(headings, found.agents.map(row)))
-      : empty("No agents match."),
-    found.next && link("Next page", "agents", { name, assertion, after: found.next }),
-  );
+export function agents(page) {
+  page.add(filters(page, "Show", [["name", "Name starts with"], ["assertion", "Assertion"]], {}));
+  return page.live(async () => {
+    const { name, assertion, after } = page.params;
+    const found = await page.call("agents", { prefix: name, assertion, after, limit: PAGE_COUNT });
+    const headings = ["Agent", "State", "Rights", "Assertions", "Key", "Last call"];
+    return [
+      found.agents.length
+        ? card("Agents of this node", table(headings, found.agents.map(row)))
+        : empty("No agents match."),
+      found.next && link("Next page", "agents", { name, assertion, after: found.next }),
+    ];
+  });
 }
 
 function state({ revoked, valid }) {

@@ -1,9 +1,13 @@
 // Calls to the node. The token is in localStorage: a cookie would reach every port of 127.0.0.1.
 
 const KEY = "hive-dashboard-token";
+const REOPEN = "Run `hive dashboard` and open its link. This tab then continues where it was.";
+
+const closed = (message) => Object.assign(new Error(message), { hint: REOPEN, isClosed: true });
 
 async function post(path, secret, args, signal) {
   let response;
+  let body;
   try {
     response = await fetch(path, {
       method: "POST",
@@ -11,24 +15,35 @@ async function post(path, secret, args, signal) {
       body: JSON.stringify(args),
       signal,
     });
-  } catch (cause) {
+    body = await response.json();
+  } catch {
     signal?.throwIfAborted();
-    const hint = "run `hive dashboard` for a new link";
-    throw Object.assign(new Error("the node does not answer", { cause }), { hint });
+    throw closed("The dashboard was closed, or its node or a forwarded port has stopped.");
   }
-  const body = await response.json();
   if (response.ok) return body;
   const detail = body.reason ? body.detail.replace(` (${body.reason})`, "") : body.detail;
   throw Object.assign(new Error(detail), { hint: body.hint, status: response.status });
 }
 
-export const call = (name, args = {}, signal) =>
-  post(`api/${name}`, localStorage.getItem(KEY) ?? "", args, signal);
+export async function call(name, args = {}, signal) {
+  const token = localStorage.getItem(KEY);
+  try {
+    return await post(`api/${name}`, token ?? "", args, signal);
+  } catch (error) {
+    if (error.status !== 401) throw error;
+    throw closed(token ? "The dashboard was closed, or its link has expired." : error.message);
+  }
+}
 
-/** Takes a token or a single-use code out of the address bar. */
+/**
+ * Takes a token or a single-use code out of the address bar.
+ * All tabs share the stored token, so only one that the node has accepted may replace it.
+ */
 export async function signIn() {
   const [, kind, secret] = location.hash.match(/^#(token|code)=(.*)/) ?? [];
   if (!kind) return;
   history.replaceState(null, "", "#/search");
-  localStorage.setItem(KEY, kind === "token" ? secret : (await post("session", secret, {})).token);
+  const token = kind === "token" ? secret : (await post("session", secret, {})).token;
+  await post("api/dashboard_poll", token, {});
+  localStorage.setItem(KEY, token);
 }

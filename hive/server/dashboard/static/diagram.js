@@ -1,77 +1,193 @@
 // What the graph and lineage views share: a Cytoscape canvas, a legend and a side panel.
 
-import { el, fill } from "./dom.js";
-import { deltaDetails } from "./provenance.js";
+import { el, isolated, muted, present } from "./dom.js";
+import { entry } from "./entry.js";
+import { patch } from "./patch.js";
+import { provenance } from "./provenance.js";
 
 const PALETTE = ["#d98a00", "#3b82d6", "#169c78", "#c65a9c", "#8468d9", "#d6593b", "#74902b"];
+const UNKNOWN_COLOUR = "#868e99";
 const FIT_ZOOM_MAX = 1.2;
-
-// Shared, so that an organisation keeps its colour from one view to the next.
-const colours = new Map();
+/** Labels are hard to read below this zoom, so a larger diagram opens on a part of itself. */
+const READABLE_ZOOM = 0.8;
 
 export const theme = (name) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
 
-export class Diagram {
-  canvas = el("div.canvas", { role: "img", ariaLabel: "Diagram of the table below" });
-  legend = el("div.row.legend");
-  panel = el("aside.card");
-  #inLegend = new Set();
-  #selection = 0;
+/** A label in lines of up to `width` characters. `keepsEnd` cuts a longer one in its middle. */
+export function wrapped(text, width, lineCount, { keepsEnd = false } = {}) {
+  const line = new RegExp(`\\S.{0,${width - 1}}(?= |$)|\\S{${width}}`, "gu");
+  const flat = text.replace(/\s+/g, " ").trim();
+  let lines = flat.match(line) ?? [];
+  if (lines.length > lineCount) {
+    const last = keepsEnd ? `…${[...flat].slice(1 - width).join("")}` : `${lines[lineCount - 1]}…`;
+    lines = [...lines.slice(0, lineCount - 1), last];
+  }
+  // A canvas draws each line from left to right, unless the line says otherwise.
+  const isRightToLeft = isolated(flat).matches(":dir(rtl)");
+  return lines.map((each) => (isRightToLeft ? `\u2067${each}\u2069` : each)).join("\n");
+}
 
-  constructor(page, footer) {
-    this.page = page;
-    const fit = el("button.fit", { onclick: () => this.fit() }, "Fit");
-    const drawing = el("div.card.drawing", this.canvas, this.legend, fit, footer);
-    page.add(el("div.split", drawing, this.panel));
+/** An item for the side panel, with its whole text and its provenance. */
+export async function details(page, item) {
+  const delta = await page.call("show", { id: item.id });
+  const { title, text = item.text, name } = delta.body;
+  const whole = delta.state === "live" ? { ...item, title, text: text || name, is_cut: false } : item;
+  return [el("h2.kind", delta.kind), entry(whole), provenance({ ...delta, observed_by: item.observed_by })];
+}
+
+export class Diagram {
+  #canvas = el("div.canvas", { role: "img", ariaLabel: "Diagram of the table below" });
+  #legend = el("div.row.legend");
+  #hint = el("span.hint", { hidden: true }, muted("Drag to see more"));
+  #panel = el("aside.card");
+  #positions = new Map();
+  #shouldReveal = false;
+  #page;
+  #styles;
+  #root;
+  #cytoscape;
+  #drawing;
+  #cy;
+
+  /** `styles()` maps Cytoscape selectors to styles. */
+  constructor(page, styles, footer) {
+    this.#page = page;
+    this.#styles = styles;
+    const fit = el("button", { onclick: () => this.#fit() }, "Fit");
+    const tools = el("div.row.tools", this.#legend, el("span.spacer"), this.#hint, fit);
+    this.#root = el("div.split", el("div.card.drawing", tools, this.#canvas, footer), this.#panel);
+    page.onDrawn(() => (this.#root.isConnected ? this.#paint() : this.#clear()));
+    page.signal.addEventListener("abort", () => this.#clear());
+    const restyle = () => this.#cy?.style(this.#stylesheet());
+    const scheme = matchMedia("(prefers-color-scheme: dark)");
+    scheme.addEventListener("change", restyle, { signal: page.signal });
   }
 
-  /** `styles` maps Cytoscape selectors to styles; `layout(cy)` positions the nodes. */
-  async draw(elements, styles, layout) {
-    const { default: cytoscape } = await import("./vendor/cytoscape.js");
-    this.page.signal.throwIfAborted();
+  /**
+   * The element that the view must return. It is painted once it is on the page.
+   *
+   * Nodes without a position get one from `layout(cy)`, which runs once, over `everElements`. A tap
+   * on an element selects its `selects`.
+   */
+  async showing({ elements, everElements = elements, layout, selectedId, panel }) {
+    this.#cytoscape ??= (await import("./vendor/cytoscape.js")).default;
+    this.#drawing = { elements, everElements, layout, selectedId, panel };
+    return this.#root;
+  }
+
+  /** What the user has selected. It is part of the user's place, so it must not have stored text. */
+  get selection() {
+    return this.#page.place.state.selection;
+  }
+
+  select(selection) {
+    this.#page.place.state.selection = selection;
+    this.#shouldReveal = true;
+    this.#page.refresh();
+  }
+
+  /** An organisation's colour depends only on the federation's members. */
+  colour(org) {
+    const rank = this.#page.summary.orgs.indexOf(org);
+    if (rank < 0) return UNKNOWN_COLOUR;
+    return PALETTE[rank] ?? `hsl(${(137 * rank) % 360}, 55%, 50%)`;
+  }
+
+  #stylesheet() {
     const base = {
       "*": { color: theme("text"), "font-family": theme("font"), "font-size": 13 },
-      "[label]": { label: "data(label)", "min-zoomed-font-size": 6 },
+      "[label]": { label: "data(label)", "min-zoomed-font-size": 6, "text-wrap": "wrap" },
       edge: { width: 1.6, "curve-style": "bezier", "target-arrow-shape": "triangle" },
       ":selected": { "underlay-color": PALETTE[0], "underlay-opacity": 0.25, "underlay-padding": 6 },
     };
-    const rules = [base, styles].flatMap(Object.entries);
-    const style = rules.map(([selector, style]) => ({ selector, style }));
-    this.cy = cytoscape({ container: this.canvas, elements, style, minZoom: 0.05, maxZoom: 4 });
-    this.page.signal.addEventListener("abort", () => this.cy.destroy());
-    layout(this.cy);
-    this.fit();
-    return this.cy;
+    const rules = [base, this.#styles()].flatMap(Object.entries);
+    return rules.map(([selector, style]) => ({ selector, style }));
   }
 
-  fit() {
-    this.cy.fit(44);
-    this.cy.zoom(Math.min(this.cy.zoom(), FIT_ZOOM_MAX)).center();
+  #paint() {
+    const { elements, everElements, selectedId, panel } = this.#drawing;
+    if (!this.#cy) this.#create();
+    this.#replace(elements, everElements);
+    this.#cy.elements().unselect().getElementById(selectedId ?? "").select();
+    const orgs = new Set(everElements.map(({ data }) => data.org).filter(Boolean));
+    this.#legend.replaceChildren(...[...orgs].sort().map((org) => this.#swatch(org)));
+    patch(this.#panel, present([panel]));
+    if (this.#shouldReveal) this.#panel.scrollIntoView({ block: "nearest" });
+    this.#shouldReveal = false;
   }
 
-  /** An organisation's colour. Its first use adds it to the legend. */
-  colour(org) {
-    if (!colours.has(org)) colours.set(org, PALETTE[colours.size % PALETTE.length]);
-    if (!this.#inLegend.has(org)) {
-      this.#inLegend.add(org);
-      const swatch = el("span.swatch");
-      swatch.style.background = colours.get(org);
-      this.legend.append(el("span", swatch, org));
+  #create() {
+    const { everElements, layout } = this.#drawing;
+    const { state } = this.#page.place;
+    const cy = (this.#cy = this.#cytoscape({
+      container: this.#canvas,
+      elements: structuredClone(everElements),
+      style: this.#stylesheet(),
+      layout: { name: "preset" },
+      minZoom: 0.05,
+      maxZoom: 4,
+    }));
+    layout?.(cy);
+    this.#replace(everElements, everElements); // styles can depend on the positions
+    if (state.viewport) cy.viewport(state.viewport);
+    else this.#open();
+    cy.on("viewport", () => (state.viewport = { zoom: cy.zoom(), pan: { ...cy.pan() } }));
+    cy.on("tap", "[selects]", ({ target }) => this.select(target.data("selects")));
+  }
+
+  /** Shows `elements`. A node that returns is where it was, as long as it is in `everElements`. */
+  #replace(elements, everElements) {
+    const cy = this.#cy;
+    for (const node of cy.nodes()) this.#positions.set(node.id(), { ...node.position() });
+    const known = new Set(everElements.map(({ data }) => data.id));
+    for (const id of this.#positions.keys()) if (!known.has(id)) this.#positions.delete(id);
+    const placed = ({ data, position }) =>
+      data.source ? { data } : { data, position: position ?? this.#position(data.id) };
+    cy.batch(() => {
+      cy.elements().remove();
+      cy.add(elements.map(placed));
+    });
+  }
+
+  /** A node that the layout has not seen goes at the rim. */
+  #position(id) {
+    if (!this.#positions.has(id)) {
+      const { x1, y1, w, h } = this.#cy.extent();
+      const angle = 2.4 * this.#positions.size;
+      const [x, y] = [Math.cos(angle), Math.sin(angle)].map((part) => 0.5 + 0.4 * part);
+      this.#positions.set(id, { x: x1 + w * x, y: y1 + h * y });
     }
-    return colours.get(org);
+    return { ...this.#positions.get(id) };
   }
 
-  /** Highlights an element and fills the panel. */
-  select(id, ...details) {
-    this.cy.elements().unselect().getElementById(id).select();
-    fill(this.panel, details);
-    return ++this.#selection;
+  #clear() {
+    this.#cy?.destroy();
+    this.#cy = this.#drawing = undefined;
+    this.#positions.clear();
+    this.#panel.replaceChildren();
   }
 
-  async selectDelta(id, more) {
-    const selection = this.select(id);
-    const delta = await this.page.call("show", { id });
-    if (selection !== this.#selection) return;
-    fill(this.panel, deltaDetails(delta, more)).scrollIntoView({ block: "nearest" });
+  #open() {
+    const cy = this.#cy;
+    this.#fit();
+    if (cy.zoom() >= READABLE_ZOOM) return;
+    const focus = cy.nodes("[?focus]");
+    cy.zoom(READABLE_ZOOM).center(focus.length ? focus : cy.nodes().max((node) => node.degree()).ele);
+    // A diagram that is only too wide is shown in its whole height.
+    const { y1, h } = cy.elements().renderedBoundingBox();
+    if (h <= cy.height()) cy.panBy({ x: 0, y: (cy.height() - h) / 2 - y1 });
+    this.#hint.hidden = false;
+  }
+
+  #fit() {
+    this.#cy.fit(16);
+    this.#cy.zoom(Math.min(this.#cy.zoom(), FIT_ZOOM_MAX)).center();
+    this.#hint.hidden = true;
+  }
+
+  #swatch(org) {
+    const swatch = el("span.swatch");
+    swatch.style.background = this.colour(org);
+    return el("span", swatch, org);
   }
 }

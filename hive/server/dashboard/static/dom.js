@@ -1,6 +1,16 @@
 // Element builders. Strings always become text nodes; nothing in the dashboard parses HTML.
 
-const present = (children) => children.flat(Infinity).filter((child) => child || child === 0);
+import { keyed } from "./patch.js";
+
+/** A table cell with a longer word may break it, instead of widening the table. */
+const LONG_WORD = /\S{24}/;
+
+/** The nodes among nested children. Conditions that were false are left out. */
+export const present = (children) =>
+  children
+    .flat(Infinity)
+    .filter((child) => child || child === 0)
+    .map((child) => (child instanceof Node ? child : new Text(child)));
 
 /** `el("p.muted", {title: "…"}, child, …)`. The properties are optional. */
 export function el(selector, ...children) {
@@ -26,7 +36,9 @@ export const badge = (text, tone = "plain") => el(`span.badge.${tone}`, text);
 export const muted = (...text) => el("span.muted", text);
 export const code = (text) => el("code", text);
 export const empty = (...text) => el("p.empty", text);
-export const notice = (text) => el("p.notice", message(text));
+/** Users' text within a line. It has its own direction, so it cannot reorder what is around it. */
+export const isolated = (...text) => el("bdi", { dir: "auto" }, text);
+export const quoted = (text) => ["“", isolated(text), "”"];
 export const card = (title, ...body) => el("section.card", el("h2", title), body);
 export const number = (value) => value.toLocaleString("en");
 export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
@@ -34,11 +46,6 @@ export const shortId = (id) => id.slice(0, 12);
 
 /** One of hive's own messages, which put commands in backticks. */
 export const message = (text) => text.split("`").map((part, at) => (at % 2 ? code(part) : part));
-
-export function clip(text, length) {
-  const characters = [...text];
-  return characters.length > length ? `${characters.slice(0, length).join("")}…` : text;
-}
 
 /** An author may sign a time that `Date` cannot represent. */
 export function time(value) {
@@ -53,10 +60,20 @@ export function duration(ms) {
   return plural(Math.round(ms / size), name);
 }
 
-export function table(headings, rows) {
-  const row = (tag, cells) => el("tr", cells.map((cell) => el(tag, cell)));
-  const body = el("tbody", rows.map((cells) => row("td", cells)));
-  return el("div.scroll", el("table", el("thead", row("th", headings)), body));
+/** A narrow window shows each row as a list, with its headings. `keys` identify the rows. */
+export function table(headings, rows, keys = []) {
+  function cell(content, column) {
+    const element = el("td", el("div", content));
+    element.dataset.heading = headings[column];
+    element.classList.toggle("long", LONG_WORD.test(element.textContent));
+    return element;
+  }
+  function row(cells, at) {
+    const element = el("tr", cells.map(cell));
+    return keys[at] ? keyed(keys[at], element) : element;
+  }
+  const head = el("thead", el("tr", headings.map((heading) => el("th", heading))));
+  return el("div.scroll", el("table", head, el("tbody", rows.map(row))));
 }
 
 /** A definition list without the empty values. */
@@ -71,13 +88,16 @@ export function stats(values) {
 }
 
 /** A form that puts its fields, given as `[name, label, input properties]`, in the address. */
-export function filters(page, action, fields) {
+export function filters(page, action, fields, kept = page.params) {
   function onsubmit(event) {
     event.preventDefault();
     const values = [...new FormData(event.target)].map(([name, value]) => [name, value.trim()]);
-    page.go({ ...page.params, ...Object.fromEntries(values) });
+    page.go({ ...kept, ...Object.fromEntries(values) });
   }
-  const field = ([name, label, properties]) =>
-    el("label", label, el("input", { name, value: page.params[name] ?? "", ...properties }));
-  return el("form", { onsubmit }, fields.map(field), el("button.primary", action));
+  function field([name, label, properties]) {
+    const value = page.params[name] ?? "";
+    return el("label", label, el("input", { name, value, dir: "auto", ...properties }));
+  }
+  const button = el("button.primary", action);
+  return el("form", { onsubmit, autocomplete: "off" }, fields.map(field), button);
 }

@@ -1,6 +1,6 @@
 // What others say about a memory or link: state, disputes, confirmations, copies and flawed sources.
 
-import { badge, code, el, link, muted, plural, shortId, table, time } from "./dom.js";
+import { badge, code, el, isolated, link, muted, plural, shortId, time } from "./dom.js";
 import { author } from "./provenance.js";
 
 const FLAWS = {
@@ -8,12 +8,35 @@ const FLAWS = {
   revoked: "whose author's key was revoked",
   cut_off: "which was cut off",
 };
+/** States that need no mark of their own. Each dispute has one. */
+const UNMARKED_STATES = ["live", "current", "disputed"];
+const MILD_STATES = ["superseded", "upcoming", "ended"];
 
+export const isId = (name) => /^[0-9a-f]{64}$/.test(name);
 export const idLink = (id) => link(code(shortId(id)), "lineage", { id });
-export const because = (reason) => reason && [": ", el("bdi", reason)];
+const because = (reason, isCut) => reason && [": ", isolated(reason, isCut && "…")];
 const mark = (label, tone, ...rest) => el("li", badge(label, tone), " ", rest);
+const date = (value) => time(value).replace(" 00:00:00 UTC", "");
 
-export function stance(each, label, tone) {
+/** When a link holds, or "" if it always does. */
+export function period({ valid_from: from, valid_until: until }) {
+  return [from && `from ${date(from)}`, until && `until ${date(until)}`].filter(Boolean).join(" ");
+}
+
+/** Every state to show, worst first. A graph query gives a link's times instead of a state. */
+export function statesOf(item) {
+  const { state, states = [state], valid_from: from, valid_until: until } = item;
+  const found = [
+    ...states,
+    !state && item.invalidated_by && "invalidated",
+    !state && !item.invalidated_by && until && new Date(until) <= Date.now() && "ended",
+    new Date(from) > Date.now() && "upcoming",
+    item.disputed_by?.length > 0 && "disputed",
+  ];
+  return [...new Set(found)].filter((each) => each && !["live", "current"].includes(each));
+}
+
+function stance(each, label, tone) {
   const other = each.memory && [tone === "bad" ? ": contradicts " : ": see ", idLink(each.memory)];
   const when = each.earlier_version && muted(" (an earlier version)");
   return mark(label, tone, "by ", author(each), when, other || because(each.reason));
@@ -23,39 +46,39 @@ function copies({ also_stated_by: others, copy_count: count, corroboration, last
   if (!others?.length) return null;
   const item = (each) => el("li", idLink(each.id), " ", author(each));
   const counts = `${plural(count, "copy", "copies")}, ${plural(corroboration, "organisation")}`;
-  const summary = el("summary", badge("also stated", "good"), " ", counts, `, last on ${time(last)}`);
-  return el("li", el("details", summary, el("ul.marks", others.map(item))));
+  const latest = last && `, last on ${time(last)}`;
+  const summary = el("summary", badge("also stated", "good"), " ", counts, latest);
+  const rest = count > others.length && el("li", muted(`and ${count - others.length} more`));
+  return el("li", el("details.copies", summary, el("ul.marks", others.map(item), rest)));
 }
 
-export function marks(memory) {
-  const { state = "current", rests_on = [], cited_by = [] } = memory;
-  const { disputed_by = [], confirmed_by = [] } = memory;
+export function marks(item) {
+  const { rests_on = [], cited_by = [], disputed_by = [], confirmed_by = [] } = item;
+  const state = (name) => {
+    const reason = name === item.state && (item.state_reason ?? item.reason);
+    const tone = MILD_STATES.includes(name) ? "warn" : "bad";
+    const rest = name === "superseded" ? reason && ` ${reason}` : because(reason);
+    return el("li", badge(name.replace("_", " "), tone), rest);
+  };
   const source = ({ id, state, reason }) => {
     const flaw = FLAWS[state] ?? `which was ${state}`;
     return mark("rests on", "bad", idLink(id), `, ${flaw}`, because(reason));
   };
   const citing = (each) => {
     const [label, tone] = each.is_correction ? ["corrected", "warn"] : ["cited", "plain"];
-    return mark(label, tone, "in ", idLink(each.id), " by ", author(each), because(each.text));
+    const text = because(each.text, each.is_cut);
+    return mark(label, tone, "in ", idLink(each.id), " by ", author(each), text);
   };
   return el(
     "ul.marks",
-    state !== "current" && mark(state, "bad", el("bdi", memory.state_reason)),
-    memory.author_revoked && mark("key revoked", "bad", el("bdi", memory.author_revoked)),
+    statesOf(item).filter((name) => !UNMARKED_STATES.includes(name)).map(state),
+    item.author_revoked && mark("key revoked", "bad", isolated(item.author_revoked)),
     rests_on.map(source),
     disputed_by.map((each) => stance(each, "disputed", "bad")),
     confirmed_by.map((each) => stance(each, "confirmed", "good")),
-    copies(memory),
+    copies(item),
     cited_by.map(citing),
-    memory.evidence_truncated && el("li", muted("There is more: see Lineage and Links.")),
-    memory.evidence_incomplete && mark("incomplete", "warn", memory.evidence_incomplete),
+    item.evidence_truncated && el("li", muted("There is more: see Lineage and Links.")),
+    item.evidence_incomplete && mark("incomplete", "warn", item.evidence_incomplete),
   );
-}
-
-export function linkTable(links) {
-  const end = (entity) =>
-    /^[0-9a-f]{64}$/.test(entity) ? idLink(entity) : link(entity, "graph", { entity });
-  const row = ({ subject, relation, object, valid_until: until, ...by }) =>
-    [end(subject), relation, end(object), until && time(until), [author(by), marks(by)]];
-  return table(["Subject", "Relation", "Object", "True until", "Author"], links.map(row));
 }

@@ -1,12 +1,23 @@
 // Pending approvals, policies and voters.
 
+import { changeOf } from "./changes.js";
 import {
-  badge, card, code, el, empty, facts, link, muted, notice, number, shortId, stats, table, time,
+  badge, card, code, el, empty, facts, isolated, link, muted, number, shortId, stats, table, time,
 } from "./dom.js";
+import { entry, readEntries } from "./entry.js";
+import { idLink } from "./evidence.js";
+import { notice } from "./notices.js";
 
-export async function governance(page) {
-  if (page.params.action) return review(page, page.params.action);
-  await page.live(async () => {
+const OPEN_STATES = ["pending", "approved", "prepared"];
+
+export function governance(page) {
+  const id = page.params.action;
+  if (id) {
+    // Reading an action's content is audited, but listing the open actions is not.
+    const listed = async () => (await page.ask("policy_pending")).actions;
+    return page.liveStored(() => review(page, id), changeOf(listed));
+  }
+  return page.live(async () => {
     const names = ["governance_status", "policy_pending", "policy_show", "dashboard_summary"];
     const answers = await Promise.all(names.map((name) => page.call(name)));
     const [log, { actions }, { policies }, { policy }] = answers;
@@ -16,7 +27,6 @@ export async function governance(page) {
     }
     return [
       !log.available && notice("No quorum answers. This page may be out of date."),
-      log.warnings.map((warning) => notice(warning)),
       policy.handover.map(handover),
       stats({
         "Governance log": log.available ? "available" : "no quorum",
@@ -36,7 +46,11 @@ function handover({ namespace, state, deltas_confirmed: done, deltas_here: total
 }
 
 const voteBadge = (approves) => (approves ? badge("approved", "good") : badge("rejected", "bad"));
-const stateBadge = (state) => badge(state, state === "active" ? "good" : "warn");
+
+function stateBadge(state) {
+  if (OPEN_STATES.includes(state)) return badge(state, "warn");
+  return badge(state, ["active", "done"].includes(state) ? "good" : "plain");
+}
 
 function approvals({ needs, waiting_for: nodes }) {
   const quorum = ({ approved, threshold, approvers }) => {
@@ -61,13 +75,13 @@ function actionTable(actions) {
 /** A JSON value of any shape, as nested lists. */
 function describe(value) {
   if (Array.isArray(value)) return value.map((each, at) => [at > 0 && ", ", describe(each)]);
-  if (value === null || typeof value !== "object") return String(value ?? "");
+  if (value === null || typeof value !== "object") return value === "" ? "" : isolated(String(value ?? ""));
   return facts(Object.fromEntries(Object.entries(value).map(([k, v]) => [k, describe(v)])));
 }
 
 function policyTable(policies) {
   const row = ({ namespace, state, epoch, source, settings: { description, rules, ...rest } }) => [
-    [el("strong", namespace), el("div.muted", description)],
+    [el("strong", namespace), el("div.muted", isolated(description))],
     stateBadge(state),
     epoch,
     [
@@ -90,13 +104,28 @@ function voterTable(voters) {
   return table(["Node", "Organisation", "Region", "Role", "Stream"], voters.map(row));
 }
 
-function targetTable(targets) {
-  const filled = (body) => Object.entries(body).filter(([, value]) => value?.length);
+/** A delta's body in full: its words and `current` marks, then its other fields. */
+function bodyDetails(body, current = {}) {
+  const { title, text, subject, relation, object, ...rest } = body;
+  const { valid_from_ms: from, valid_until_ms: until, ...fields } = rest;
+  const said = { title, text, subject, relation, object, is_cut: false };
+  const item = { ...current, ...said, valid_from: bound(from), valid_until: bound(until) };
+  const filled = Object.entries(relation ? fields : rest).filter(([, value]) => isFilled(value));
+  return [(text || relation || current.state) && entry(item), describe(Object.fromEntries(filled))];
+}
+
+/** A link's bound is in ms, where 0 is open, or in a list that is empty if it is open. */
+const bound = (ms) => (Array.isArray(ms) ? ms[0] : ms || undefined);
+const isFilled = (value) => (typeof value === "object" ? Object.keys(value ?? {}).length : value);
+
+async function targetTable(page, targets) {
+  const stored = targets.filter((each) => each.body && each.kind !== "pending write");
+  const entries = await readEntries(page, stored.map((each) => each.id));
   const row = ({ id, kind, author, body }) => [
-    link(code(shortId(id)), "lineage", { id }),
+    idLink(id),
     kind,
     author,
-    body ? describe(Object.fromEntries(filled(body))) : muted("Not stored on this node."),
+    body ? bodyDetails(body, entries.get(id)) : muted("Not stored on this node."),
   ];
   return table(["Id", "Kind", "Author", "Content"], targets.map(row));
 }
@@ -104,23 +133,27 @@ function targetTable(targets) {
 async function review(page, id) {
   const action = await page.call("policy_action", { id });
   const vote = ({ by, approves, comment }) =>
-    el("div", voteBadge(approves), ` ${by} `, muted(comment));
+    el("div", voteBadge(approves), ` ${by} `, muted(isolated(comment)));
   const command = (verb) => el("div", code(`hive policy ${verb} ${action.id.slice(0, 16)}`));
   const details = facts({
     Proposer: action.proposer,
     Proposed: time(action.proposed_at_ms),
     Approvals: approvals(action),
     Votes: action.votes.map(vote),
+    Note: action.note,
     "To decide": action.state === "pending" && ["approve", "reject"].map(command),
   });
+  const absence = OPEN_STATES.includes(action.state)
+    ? "The content is not available on this node."
+    : "The action is decided, so its content is no longer kept.";
   const content = action.source
     ? el("pre", action.changes?.diff || action.source)
-    : (action.content?.map(describe) ?? muted("The content is not available on this node."));
-  page.add(
+    : (action.content?.map((body) => bodyDetails(body)) ?? muted(absence));
+  return [
     link("← Governance", "governance"),
     action.changes?.warnings.map((warning) => notice(warning)),
     card([`${action.kind} in ${action.namespace} `, stateBadge(action.state)], details),
     card("Proposed change", content),
-    action.erases && card("This forget would erase", targetTable(action.erases)),
-  );
+    action.erases && card("This forget would erase", await targetTable(page, action.erases)),
+  ];
 }

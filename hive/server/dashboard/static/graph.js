@@ -1,28 +1,21 @@
 // The knowledge graph. Each slider position is an as-of query that the node answers.
 // The layout is computed once, over the links of all times, so entities stay in place.
 
-import { Diagram, theme } from "./diagram.js";
+import { Diagram, details, theme, wrapped } from "./diagram.js";
 import {
-  badge, clip, code, el, empty, facts, fill, filters, href, link, muted, notice, plural, shortId,
-  table, time,
+  badge, code, el, empty, fill, filters, isolated, link, muted, plural, shortId, time,
 } from "./dom.js";
-import { marks } from "./evidence.js";
+import { linkTable, readEntries } from "./entry.js";
+import { isId, statesOf } from "./evidence.js";
 import { forceLayout } from "./layout.js";
-import { author } from "./provenance.js";
+import { cutNotice } from "./notices.js";
 
 const LINK_COUNT_MAX = 200;
+const ENDS = ["subject_entity", "object_entity"];
 
-const isMemory = (name) => /^[0-9a-f]{64}$/.test(name);
-const label = (name) => (isMemory(name) ? `memory ${name.slice(0, 8)}` : clip(name, 32));
 const nodeId = (name) => `entity:${name}`;
-const date = (value) => time(value).replace(" 00:00:00 UTC", "");
 
-function interval({ valid_from: from, valid_until: until }) {
-  const bounds = [from && `from ${date(from)}`, until && `until ${date(until)}`];
-  return bounds.filter(Boolean).join(" ") || "always";
-}
-
-export async function graph(page) {
+export function graph(page) {
   const form = filters(page, "Show", [
     ["entity", "Entity", { placeholder: "the whole graph" }],
     ["depth", "Depth", { type: "number", min: 1, max: 10, placeholder: "2" }],
@@ -32,163 +25,159 @@ export async function graph(page) {
     ["as_of", "Known as of", { placeholder: "now (ISO 8601)" }],
   ]);
   page.add(form);
-  const [ever, answer] = await Promise.all([
-    query(page, { include_invalidated: true }),
-    query(page, { as_of: page.params.as_of }),
-  ]);
-  page.add(suggestions(page, answer));
-  const links = [...ever.links, ...answer.links];
-  if (!links.length) {
-    const command = code("hive kg link SUBJECT RELATION OBJECT");
-    return page.add(empty("No links match. Names are case-sensitive. Add a link with ", command));
-  }
-  await new GraphView(page, form, await changeTimes(page, ever.links)).start(links, answer);
+  const view = new GraphView(page, form);
+  return page.liveStored(() => view.render());
 }
 
 function suggestions({ params }, { suggestions: similar = [] }) {
   if (!similar.length) return null;
-  const name = (each) => el("span", link(each.name, "graph", { ...params, entity: each.name }));
+  const name = (each) => el("span", link(isolated(each.name), "graph", { ...params, entity: each.name }));
   const [action, follow] = params.follow ? ["Leave them out", ""] : ["Include them", "1"];
   const canFollow = similar.some((each) => each.via !== "similar");
   const toggle = canFollow && link(action, "graph", { ...params, follow });
   return el("div.row", muted("Similar names:"), similar.map(name), el("span.spacer"), toggle);
 }
 
-function query(page, more) {
-  const { entity, depth = 2, relation, prefix, valid_at, follow } = page.params;
-  const args = { relation, prefix, valid_at, count: LINK_COUNT_MAX, ...more };
-  if (!entity) return page.call("kg_links", args);
-  const around = { entity, depth: Number(depth), direction: "both", follow: Boolean(follow) };
-  return page.call("kg_query", { ...around, ...args });
-}
+/** Reads the page's own format too. It drops milliseconds, so it means the end of its second. */
+const isoTime = (text) => text?.replace(/(:\d\d:\d\d) *UTC$/i, "$1.999").replace(/ *UTC$/i, "");
 
-/** The slider's stops: just before the first link, then each write or invalidation. */
-async function changeTimes(page, links) {
-  const ids = links.map((each) => each.invalidated_by).filter(Boolean);
-  const invalidations = await Promise.all(ids.map((id) => page.call("show", { id })));
-  const times = [...new Set([...links, ...invalidations].map((each) => each.hlc_ms))];
-  times.sort((a, b) => a - b);
-  return times.length ? [times[0] - 1, ...times] : [];
+function query(page, more) {
+  const { entity, depth, relation, prefix, valid_at, follow } = page.params;
+  const args = { relation, prefix, valid_at: isoTime(valid_at), count: LINK_COUNT_MAX, ...more };
+  if (!entity) return page.call("kg_links", args);
+  const around = { entity, depth: Number(depth ?? 2), direction: "both", follow: Boolean(follow) };
+  return page.call("kg_query", { ...around, ...args });
 }
 
 class GraphView {
   status = el("output.row");
-  warning = el("div");
-  list = el("section.card");
-  positions = new Map();
-  isLoading = false;
+  stops = [];
+  /** The time of each invalidation, by id. */
+  invalidatedAtMs = new Map();
 
-  constructor(page, form, stops) {
-    Object.assign(this, { page, form, stops });
-    const oninput = () => this.isLoading || page.attempt(() => this.followSlider());
-    this.slider = el("input", { type: "range", max: stops.length, ariaLabel: "As of", oninput });
-    page.add(this.warning);
-    this.diagram = new Diagram(page, el("div.timeline", this.slider, this.status));
-    page.add(this.list);
+  constructor(page, form) {
+    Object.assign(this, { page, form });
+    const oninput = () => this.followSlider();
+    this.slider = el("input", { type: "range", ariaLabel: "As of", oninput });
+    this.diagram = new Diagram(page, styles, el("div.timeline", this.slider, this.status));
   }
 
-  async start(links, answer) {
-    const stop = this.stops.findLastIndex((ms) => ms <= Date.parse(answer.as_of));
-    this.slider.value = answer.as_of ? stop : this.stops.length;
-    const cy = await this.diagram.draw(this.elements(links), styles(), forceLayout);
-    cy.on("tap", "edge", ({ target }) => this.selectLink(target.data("link")));
-    cy.on("tap", "node", ({ target }) => this.selectEntity(target.data("name")));
-    this.show(answer);
-  }
-
-  /** Keeps one request in flight, and ends at the slider's last position. */
-  async followSlider() {
-    this.isLoading = true;
-    try {
-      let position;
-      while (position !== this.slider.value) {
-        position = this.slider.value;
-        const answer = await query(this.page, { as_of: this.stops[position] });
-        this.page.params.as_of = this.form.elements.as_of.value = answer.as_of ?? "";
-        this.show(answer);
-      }
-      history.replaceState(null, "", href("graph", this.page.params));
-    } finally {
-      this.isLoading = false;
+  async render() {
+    const { page, diagram } = this;
+    const asOf = page.params.as_of;
+    const [ever, answer] = await Promise.all([
+      query(page, { include_invalidated: true }),
+      query(page, { as_of: isoTime(asOf) || undefined }),
+    ]);
+    const { links } = answer;
+    if (!ever.links.length && !links.length) {
+      const command = code("hive kg link SUBJECT RELATION OBJECT");
+      const advice = empty("No links match. Names are case-sensitive. Add a link with ", command);
+      return [suggestions(page, answer), advice];
     }
+    const stops = await this.changeTimes(ever.links);
+    const drawing = {
+      elements: this.elements(links),
+      everElements: this.elements([...ever.links, ...links]),
+      layout: forceLayout,
+      ...(await this.selected(links)),
+    };
+    if (asOf === page.params.as_of) this.showTime(stops, answer); // unless the slider has moved on
+    const shown = `${page.params.entity ? "nearest" : "oldest"} ${links.length} links`;
+    const onSelect = ({ id }) => diagram.select({ id });
+    return [
+      suggestions(page, answer),
+      answer.truncated && cutNotice(shown, "Narrow the query for others."),
+      await diagram.showing(drawing),
+      el("section.card", linkTable(links, { params: page.params, onSelect })),
+    ];
+  }
+
+  /** The slider's stops: just before the first link, then each write or invalidation. */
+  async changeTimes(links) {
+    const ids = links.map((each) => each.invalidated_by).filter(Boolean);
+    const unknown = ids.filter((id) => !this.invalidatedAtMs.has(id));
+    for (const [id, each] of await readEntries(this.page, unknown)) {
+      this.invalidatedAtMs.set(id, each.hlc_ms);
+    }
+    const all = [...links.map((each) => each.hlc_ms), ...ids.map((id) => this.invalidatedAtMs.get(id))];
+    const times = [...new Set(all)].filter(Boolean).sort((a, b) => a - b);
+    return times.length ? [times[0] - 1, ...times] : [];
+  }
+
+  followSlider() {
+    const stop = this.stops[this.slider.value];
+    this.form.elements.as_of.value = stop ? new Date(stop).toISOString() : "";
+    this.page.amend({ as_of: this.form.elements.as_of.value });
+  }
+
+  showTime(stops, { links, as_of: asOf, final, digest }) {
+    this.stops = stops;
+    this.slider.max = stops.length;
+    this.slider.value = asOf ? stops.findLastIndex((ms) => ms <= Date.parse(asOf)) : stops.length;
+    this.slider.ariaValueText = asOf ? time(asOf) : "now";
+    fill(
+      this.status,
+      el("strong", `As of ${this.slider.ariaValueText}`),
+      asOf && (final ? badge("final", "good") : badge("not final")),
+      el("span.spacer"),
+      muted(`${plural(links.length, "link")} · digest `, code(shortId(digest))),
+    );
   }
 
   elements(links) {
     const nodes = new Map();
     const edges = new Map();
     for (const each of links) {
-      const ends = [each.subject_entity, each.object_entity];
-      for (const name of ends) {
-        const data = { id: nodeId(name), name, label: label(name) };
-        const classes = { memory: isMemory(name), focus: name === this.page.params.entity };
-        nodes.set(name, { data: { ...data, ...classes }, position: this.position(name) });
-      }
-      const [source, target] = ends.map(nodeId);
-      const look = { label: clip(each.relation, 24), colour: this.diagram.colour(each.org_name) };
-      edges.set(each.id, { data: { id: each.id, source, target, link: each, ...look } });
+      for (const end of ENDS) nodes.set(each[end], this.node(each, end));
+      edges.set(each.id, this.edge(each));
     }
-    return [...nodes.values(), ...edges.values()];
+    return [...nodes.values(), ...edges.values()].map((data) => ({ data }));
   }
 
-  /** A name that the layout has not seen, such as one that was later merged, goes at the rim. */
-  position(name) {
-    if (!this.positions.has(name)) {
-      const { x1, y1, w, h } = this.diagram.cy?.extent() ?? { x1: 0, y1: 0, w: 0, h: 0 };
-      const angle = 2.4 * this.positions.size;
-      const [x, y] = [Math.cos(angle), Math.sin(angle)].map((part) => 0.5 + 0.4 * part);
-      this.positions.set(name, { x: x1 + w * x, y: y1 + h * y });
+  /** An entity is selected as one end of a link, because its name is stored text. */
+  node(each, end) {
+    const name = each[end];
+    return {
+      id: nodeId(name),
+      selects: { id: each.id, end },
+      label: isId(name) ? `memory ${name.slice(0, 8)}` : wrapped(name, 20, 3, { keepsEnd: true }),
+      memory: isId(name),
+      focus: name === this.page.params.entity,
+    };
+  }
+
+  edge(each) {
+    const states = statesOf(each);
+    const relation = wrapped(each.relation, 20, 2);
+    return {
+      id: each.id,
+      selects: { id: each.id },
+      source: nodeId(each.subject_entity),
+      target: nodeId(each.object_entity),
+      label: states.length ? `${relation}\n(${states.join(", ")})` : relation,
+      org: each.org_name,
+      colour: this.diagram.colour(each.org_name),
+      marked: states.length > 0,
+      disputed: states.includes("disputed"),
+    };
+  }
+
+  /** The selected element's id and the content of the panel. */
+  async selected(links) {
+    const { id, end } = this.diagram.selection ?? {};
+    const chosen = links.find((each) => each.id === id);
+    if (!chosen) {
+      return { panel: empty("Select a link to see who signed it, or an entity to explore.") };
     }
-    return { ...this.positions.get(name) };
-  }
-
-  show({ links, as_of, final, digest, truncated }) {
-    const { cy } = this.diagram;
-    for (const node of cy.nodes()) this.positions.set(node.data("name"), { ...node.position() });
-    cy.elements().remove();
-    cy.add(this.elements(links));
-    this.diagram.select("", empty("Select a link to see who signed it, or an entity to explore."));
-    this.slider.ariaValueText = as_of ? time(as_of) : "now";
-    fill(
-      this.status,
-      el("strong", `As of ${this.slider.ariaValueText}`),
-      as_of && (final ? badge("final", "good") : badge("not final")),
-      el("span.spacer"),
-      muted(`${plural(links.length, "link")} · digest `, code(shortId(digest))),
-    );
-    const which = this.page.params.entity ? "nearest" : "oldest";
-    const advice = `Only the ${which} ${links.length} links are shown. Narrow the query for others.`;
-    fill(this.warning, truncated && notice(advice));
-    const headings = ["Subject", "Relation", "Object", "True", "Author", "Known since"];
-    fill(this.list, table(headings, links.map((each) => this.row(each))));
-  }
-
-  row(each) {
-    return [
-      this.entityLink(each.subject_entity),
-      el("button.link", { onclick: () => this.selectLink(each) }, each.relation),
-      this.entityLink(each.object_entity),
-      interval(each),
-      [author(each), " ", each.via && badge(`via ${each.via}`, "warn"), marks(each)],
-      time(each.hlc_ms),
+    if (!end) return { selectedId: id, panel: await details(this.page, chosen) };
+    const entity = chosen[end];
+    const panel = [
+      el("h2", { dir: "auto" }, entity),
+      el("p", link("Explore from here", "graph", { ...this.page.params, entity })),
+      isId(entity) && el("p", link("Text and lineage", "lineage", { id: entity })),
     ];
-  }
-
-  entityLink(entity, text = label(entity)) {
-    return link(text, "graph", { ...this.page.params, entity });
-  }
-
-  selectLink(each) {
-    const more = facts({ True: interval(each), "Observed by": each.observed_by });
-    this.page.attempt(() => this.diagram.selectDelta(each.id, more));
-  }
-
-  selectEntity(name) {
-    this.diagram.select(
-      nodeId(name),
-      el("h2", name),
-      el("p", this.entityLink(name, "Explore from here")),
-      isMemory(name) && el("p", link("Text and lineage", "lineage", { id: name })),
-    );
+    return { selectedId: nodeId(entity), panel };
   }
 }
 
@@ -200,7 +189,7 @@ function hasArrowFromBelow(node) {
 }
 
 function styles() {
-  const size = (node) => Math.min(36, 12 + 3 * node.degree());
+  const size = (node) => Math.min(36, 12 + 3 * (node.degree() ?? 0)); // a removed node has none
   return {
     "*": {
       "text-background-color": theme("card"),
@@ -219,11 +208,13 @@ function styles() {
     "node[?focus]": { "background-color": theme("accent") },
     edge: {
       color: theme("muted"),
-      "font-size": 11,
+      "font-size": 12,
       "line-color": "data(colour)",
       "target-arrow-color": "data(colour)",
       "text-rotation": "autorotate",
       "text-events": "yes",
     },
+    "edge[?marked]": { "line-style": "dashed" },
+    "edge[?disputed]": { color: theme("bad") },
   };
 }

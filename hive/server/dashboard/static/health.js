@@ -1,8 +1,11 @@
 // The doctor's findings, coming expiries and replication lag.
 
+import { changeOf } from "./changes.js";
 import {
-  badge, card, code, duration, el, link, message, muted, notice, number, stats, table, time,
+  badge, card, code, duration, el, isolated, link, message, muted, number, stats, table, time,
 } from "./dom.js";
+import { isDown, peerState } from "./monitoring.js";
+import { cutNotice, notice } from "./notices.js";
 
 /** The label and tone of each harm, worst first. */
 const HARMS = {
@@ -12,15 +15,26 @@ const HARMS = {
   none: ["Information"],
 };
 
-/** The doctor reads the whole store, so this view is loaded on request and does not refresh. */
-export async function health(page) {
-  const names = ["doctor", "dashboard_expiries", "dashboard_replication"];
-  const [doctor, expiries, replication] = await Promise.all(names.map((name) => page.call(name)));
-  const count = (severity) => doctor.findings.filter((each) => each.severity === severity).length;
-  const state = count("error") ? "failing" : count("warning") ? "needs attention" : "healthy";
-  const again = el("button", { onclick: () => page.go(page.params) }, "Check again");
-  page.add(
+/** The doctor reads the whole store, so it runs only on request, or if a peer stops or returns. */
+export function health(page) {
+  const downPeers = async () =>
+    (await page.ask("peers")).peers.filter(isDown).map(({ peer, state }) => [peer, state]).sort();
+  return page.live(() => report(page), changeOf(downPeers));
+}
+
+async function report(page) {
+  const names = ["doctor", "dashboard_expiries", "dashboard_replication", "peers"];
+  const answers = await Promise.all(names.map((name) => page.call(name)));
+  const [doctor, expiries, replication, { peers }] = answers;
+  const down = peers.filter(isDown);
+  const has = (severity) => doctor.findings.some((each) => each.severity === severity);
+  const needsAttention = has("warning") || down.length > 0;
+  const state = has("error") ? "failing" : needsAttention ? "needs attention" : "healthy";
+  const again = el("button", { onclick: () => page.refresh() }, "Check again");
+  const downStates = down.map((peer) => `${peer.label} is ${peerState(peer)}`);
+  return [
     el("div.row", muted(`Checked at ${time(Date.now())}`), again),
+    down.length > 0 && notice(`${downStates.join(", ")}. See `, link("Peers", "peers"), "."),
     stats({
       Node: state,
       Writes: doctor.refuses_writes ? "refused" : "accepted",
@@ -34,7 +48,7 @@ export async function health(page) {
     card("Findings", doctor.findings.length ? findingTable(doctor.findings) : muted("None.")),
     card("Coming expiries", expiryTable(expiries)),
     card("Replication lag", replicationTable(replication)),
-  );
+  ];
 }
 
 function findingTable(findings) {
@@ -51,7 +65,7 @@ function findingTable(findings) {
 function expiryTable({ expiries, truncated }) {
   const row = ({ kind, name, expires_at_ms: at, is_near: isNear, remedy }) => [
     kind,
-    name,
+    isolated(name),
     time(at),
     at > Date.now()
       ? badge(duration(at - Date.now()), isNear ? "warn" : "plain")
@@ -60,7 +74,7 @@ function expiryTable({ expiries, truncated }) {
   ];
   return [
     table(["Kind", "Name", "Expires", "Left", "To renew"], expiries.map(row)),
-    truncated && notice("More tokens expire later: see `hive token list`."),
+    truncated && cutNotice(`next ${expiries.length} expiries`, "See `hive token list`."),
     muted("Node and agent records renew themselves. A failed renewal appears under Findings."),
   ];
 }
@@ -78,6 +92,7 @@ function replicationTable({ namespaces, namespace_count: total }) {
   const headings = ["Namespace", "Durability", "Holders reachable", "Regions", "At risk", "Lag"];
   return [
     table(headings, namespaces.map(row)),
-    total > namespaces.length && muted(`The ${namespaces.length} furthest behind, of ${number(total)}.`),
+    total > namespaces.length &&
+      cutNotice(`${namespaces.length} of ${number(total)} namespaces that are furthest behind`),
   ];
 }

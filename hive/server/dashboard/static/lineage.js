@@ -1,112 +1,117 @@
 // What informed a memory or link, and what it informed.
 
-import { Diagram, theme } from "./diagram.js";
-import { badge, clip, el, empty, filters, link, notice, plural, table, time } from "./dom.js";
-import { because, idLink, stance } from "./evidence.js";
+import { Diagram, details, theme, wrapped } from "./diagram.js";
+import { el, empty, filters, link, plural, table, time } from "./dom.js";
+import { entry, plainWords, readEntries } from "./entry.js";
+import { idLink, statesOf } from "./evidence.js";
+import { cutNotice } from "./notices.js";
 import { author } from "./provenance.js";
 
 const ITEM_COUNT_MAX = 100;
-const HEADINGS = ["Distance", "Text", "State", "Author", "Written"];
 
-const summary = (item) => item.text || `(${item.state === "live" ? item.kind : item.state})`;
-
-export async function lineage(page) {
+export function lineage(page) {
   const { id, author: name } = page.params;
-  page.add(
-    filters(page, "Trace", [
-      ["id", "Id of a memory or link, or its first digits"],
-      ["author", "Or what rests on this agent's writes"],
-    ]),
-  );
-  if (name) return dependents(page, name);
-  if (!id) {
-    return page.add(empty("Enter an id, or choose Lineage on a ", link("memory", "search"), "."));
+  const form = filters(page, "Trace", [
+    ["id", "Id of a memory or link, or its first digits"],
+    ["author", "Or what rests on this agent's writes"],
+  ]);
+  // The two fields exclude each other.
+  form.oninput = ({ target }) => (form.elements[target.name === "id" ? "author" : "id"].value = "");
+  page.add(form);
+  if (id) {
+    const diagram = new Diagram(page, styles);
+    return page.liveStored(() => relatives(page, diagram));
   }
-  const found = await page.call("lineage", { id, count: ITEM_COUNT_MAX });
-  const ancestors = found.ancestors.map((each) => ({ ...each, depth: -each.depth })).reverse();
-  const items = [...ancestors, found.item, ...found.descendants];
-  page.add(found.truncated && notice("Only the nearest items are shown. See `hive lineage`."));
-  const diagram = new Diagram(page);
-  const cy = await diagram.draw(elements(items, diagram), styles(), layout(items));
+  const invitation = () => empty("Enter an id, or choose Lineage on a ", link("memory", "search"), ".");
+  return page.liveStored(name ? () => dependents(page, name) : invitation);
+}
 
-  async function select(item) {
-    if (item.state !== "unavailable") return diagram.selectDelta(item.id);
-    diagram.select(item.id, empty("This node does not hold the cited item."));
-  }
-  const row = (item) => [
-    distance(item.depth),
-    el("button.link", { onclick: () => page.attempt(() => select(item)) }, summary(item)),
-    states(item),
-    item.org_name && author(item),
-    item.hlc_ms && time(item.hlc_ms),
-  ];
-  cy.on("tap", "node", ({ target }) => page.attempt(() => select(target.data("item"))));
-  page.add(el("section.card", table(HEADINGS, items.map(row))));
-  await select(found.item);
+async function relatives(page, diagram) {
+  const found = await page.call("lineage", { id: page.params.id, count: ITEM_COUNT_MAX });
+  const ancestors = found.ancestors.map((each) => ({ ...each, depth: -each.depth })).reverse();
+  const items = await completed(page, [...ancestors, found.item, ...found.descendants]);
+  const withId = (id) => items.find((item) => item.id === id);
+  const selected = withId(diagram.selection?.id) ?? withId(found.item.id);
+  const panel = selected.org_name
+    ? await details(page, selected)
+    : empty("This node does not hold the cited item.");
+  const drawing = { elements: elements(items, diagram), selectedId: selected.id, panel };
+  const select = ({ id, depth }) =>
+    el("button.link", { onclick: () => diagram.select({ id }) }, distance(depth));
+  return [cut(found), await diagram.showing(drawing), itemTable(items, select)];
 }
 
 async function dependents(page, name) {
   const found = await page.call("dependents", { author: name, count: ITEM_COUNT_MAX });
-  if (!found.dependents.length) return page.add(empty("No current memory rests on this author."));
-  const row = (item) => {
-    const text = [idLink(item.id), " ", summary(item)];
-    return [distance(item.depth), text, states(item), author(item), time(item.hlc_ms)];
-  };
-  page.add(found.truncated && notice("Only the nearest items are shown. See `hive lineage`."));
-  page.add(el("section.card", table(HEADINGS, found.dependents.map(row))));
+  if (!found.dependents.length) return empty("No current memory rests on this author.");
+  const items = await completed(page, found.dependents);
+  return [cut(found), itemTable(items, (item) => distance(item.depth))];
 }
 
-function states({ state, states = [state], reason, disputed_by = [] }) {
-  if (state === "live") return state;
-  const shown = states.filter((each) => each !== "disputed").map((each) => badge(each, "bad"));
-  return el(
-    "ul.marks",
-    shown.length > 0 && el("li", shown, because(reason)),
-    disputed_by.map((each) => stance(each, "disputed", "bad")),
-  );
+const cut = (found) => found.truncated && cutNotice("nearest items", "See `hive lineage`.");
+
+/** Adds what a lineage leaves out: a link's parts and times, and whether a text is cut. */
+async function completed(page, items) {
+  const entries = await readEntries(page, items.map((item) => item.id));
+  return items.map((item) => {
+    const current = entries.get(item.id);
+    return current.org_name ? { ...current, depth: item.depth, parents: item.parents } : item;
+  });
+}
+
+function itemTable(items, firstCell) {
+  const row = (item) => [
+    [firstCell(item), " ", el("div", idLink(item.id))],
+    entry(item),
+    item.org_name && author(item),
+    item.hlc_ms && time(item.hlc_ms),
+  ];
+  const headings = ["Distance", "Text", "Author", "Written"];
+  return el("section.card", table(headings, items.map(row), items.map((item) => item.id)));
 }
 
 function distance(depth) {
   return depth ? `${plural(Math.abs(depth), "step")} ${depth < 0 ? "before" : "after"}` : "this";
 }
 
+/** One centred row for each generation. */
 function elements(items, diagram) {
   const ids = new Set(items.map((item) => item.id));
-  const nodes = items.map((item) => ({
-    id: item.id,
-    item,
-    label: clip(summary(item).replace(/\s+/g, " "), 70).replace(/\S{24}(?=\S)/gu, "$& "),
-    colour: item.org_name ? diagram.colour(item.org_name) : theme("muted"),
-    gone: item.state !== "live",
-  }));
-  const edges = items.flatMap(({ id, parents }) =>
-    parents.filter((parent) => ids.has(parent)).map((source) => ({ source, target: id })),
-  );
-  return [...nodes, ...edges].map((data) => ({ data }));
-}
-
-/** One centred row for each generation. */
-function layout(items) {
-  const positions = {};
-  for (const item of items) {
+  function node(item) {
     const row = items.filter((each) => each.depth === item.depth);
-    positions[item.id] = { x: 250 * (row.indexOf(item) - row.length / 2), y: 120 * item.depth };
+    const states = item.text ? statesOf(item) : [];
+    const lines = [wrapped(plainWords(item), 25, 3), states.length > 0 && `(${states.join(", ")})`];
+    return {
+      data: {
+        id: item.id,
+        selects: { id: item.id },
+        label: lines.filter(Boolean).join("\n"),
+        colour: diagram.colour(item.org_name),
+        org: item.org_name,
+        gone: item.state !== "live",
+        focus: item.depth === 0,
+      },
+      position: { x: 250 * (row.indexOf(item) - (row.length - 1) / 2), y: 130 * item.depth },
+    };
   }
-  return (cy) => cy.nodes().positions((node) => positions[node.id()]);
+  const edges = items.flatMap(({ id, parents }) =>
+    parents
+      .filter((parent) => ids.has(parent))
+      .map((source) => ({ data: { id: `${source}-${id}`, source, target: id } })),
+  );
+  return [...items.map(node), ...edges];
 }
 
 const styles = () => ({
   node: {
     shape: "round-rectangle",
-    width: 220,
-    height: 68,
+    width: 230,
+    height: 82,
     "background-color": theme("card"),
     "border-color": "data(colour)",
     "border-width": 2,
     "line-height": 1.3,
     "text-valign": "center",
-    "text-wrap": "wrap",
-    "text-max-width": 200,
   },
   "node[?gone]": { "border-style": "dashed", color: theme("muted") },
   edge: { "line-color": theme("muted"), "target-arrow-color": theme("muted") },

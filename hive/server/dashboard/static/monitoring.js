@@ -1,10 +1,11 @@
 // Namespaces, peers by region, and refusals by ingress step.
 
 import {
-  badge, card, code, el, empty, filters, link, message, muted, notice, number, plural, stats, table,
+  badge, card, code, el, empty, filters, link, message, muted, number, plural, stats, table,
 } from "./dom.js";
+import { cutNotice, notice } from "./notices.js";
 
-const PEER_TONES = { alive: "good", suspect: "warn", dead: "bad" };
+const PEER_TONES = { alive: "good", suspect: "warn", dead: "bad", left: "bad" };
 const STEPS = [
   "Session and rate limits",
   "Decoding",
@@ -22,10 +23,18 @@ const STEPS = [
   "Quota and durability",
 ];
 
-export async function namespaces(page) {
+/** The protocol calls a node that has announced its shutdown `left`. */
+export const peerState = ({ state }) => (state === "left" ? "stopped" : state);
+export const isDown = ({ state }) => ["suspect", "dead", "left"].includes(state);
+
+export function namespaces(page) {
   page.add(filters(page, "Show", [["prefix", "Namespace", { placeholder: "all" }]]));
+  return page.liveStored(() => namespaceTree(page));
+}
+
+async function namespaceTree(page) {
   const found = await page.call("dashboard_namespaces", { prefix: page.params.prefix });
-  if (!found.namespaces.length) return page.add(empty("This node stores nothing here."));
+  if (!found.namespaces.length) return empty("This node stores nothing here.");
   const row = (each) => [
     [
       "\u2003".repeat(each.namespace.split("/").length - 1),
@@ -40,10 +49,11 @@ export async function namespaces(page) {
   ];
   const headings = ["Namespace", "Memories", "Subtree", "Holders", "Regions", "Retention", "Policy"];
   const title = `${plural(found.total, "memory", "memories")} on this node`;
-  page.add(
-    found.truncated && notice("The list is truncated. Enter a namespace to narrow it."),
+  const shown = `first ${number(found.namespaces.length)} namespaces`;
+  return [
+    found.truncated && cutNotice(shown, "Enter a namespace to narrow the list."),
     card(title, table(headings, found.namespaces.map(row))),
-  );
+  ];
 }
 
 export function peers(page) {
@@ -65,7 +75,7 @@ export function peers(page) {
       stats({
         "Known peers": known.length,
         Connected: known.filter((peer) => peer.stream).length,
-        "Suspect or dead": known.filter((peer) => ["suspect", "dead"].includes(peer.state)).length,
+        "Stopped, suspect or dead": known.filter(isDown).length,
         "Proven forks": forks,
       }),
       el("div.stack.aligned", regions.map(regionCard)),
@@ -92,7 +102,7 @@ function peerRow(peer) {
   return [
     peer.label,
     peer.org_name,
-    [badge(peer.state, PEER_TONES[peer.state]), peer.is_shunned && badge("shunned", "bad")],
+    [badge(peerState(peer), PEER_TONES[peer.state]), peer.is_shunned && badge("shunned", "bad")],
     peer.stream ? "connected" : muted("none"),
     [el("progress", { max: 100, value: percent }), `${percent}%`],
     code(peer.address),

@@ -1,8 +1,9 @@
 // Erasure progress, data-subject requests and privacy budgets.
 
 import {
-  badge, card, code, duration, el, facts, message, muted, notice, number, shortId, table, time,
+  badge, card, code, duration, el, facts, message, muted, number, shortId, table, time,
 } from "./dom.js";
+import { cutNotice, notice } from "./notices.js";
 
 const STATE_TONES = { open: "warn", accepted: "warn", declined: "bad", erased: "good" };
 
@@ -44,7 +45,7 @@ function requestTable({ requests, request_count: total }) {
   ];
   return [
     table(["Request", "Direction", "Sent", "State", "Entries erased"], requests.map(row)),
-    total > requests.length && notice(`The first ${requests.length} of ${number(total)}.`),
+    total > requests.length && cutNotice(`first ${requests.length} of ${number(total)} requests`),
     muted(message("`hive subject requests ID` shows the term, and the reason for a decline.")),
   ];
 }

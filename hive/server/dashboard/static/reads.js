@@ -1,32 +1,34 @@
 // The read log: who read what, and who was denied.
 
 import {
-  badge, card, code, el, empty, filters, link, muted, notice, plural, shortId, table, time,
+  badge, card, code, el, empty, filters, link, muted, plural, shortId, table, time,
 } from "./dom.js";
 
 const IDS_SHOWN = 5;
 
-export async function reads(page) {
-  const { id, prefix, reader, org, cursor } = page.params;
-  const first = { id, prefix, reader, org };
+export function reads(page) {
   const fields = [
     ["prefix", "Namespace", { placeholder: "all" }],
     ["reader", "Agent"],
     ["org", "Organisation"],
     ["id", "Or one memory's id"],
   ];
-  page.add(filters({ params: first, go: (params) => page.go(params) }, "Show", fields));
+  page.add(filters(page, "Show", fields, {}));
+  return page.liveStored(() => log(page));
+}
+
+async function log(page) {
+  const { id, prefix, reader, org, cursor } = page.params;
   const found = await (id
     ? page.call("audit_reads", { id, cursor })
     : page.call("audit_log", { prefix, reader, org, cursor }));
   const headings = ["Time", "Outcome", "Reader", "Operation", "Namespace", "Ids", "Recorded by"];
-  page.add(
-    found.warnings?.map((warning) => notice(warning)),
+  return [
     found.reads.length
       ? card("Reads and denials, newest first", table(headings, found.reads.map(row)))
       : empty("No reads are recorded."),
-    found.cursor && link("Older", "reads", { ...first, cursor: found.cursor }),
-  );
+    found.cursor && link("Older", "reads", { id, prefix, reader, org, cursor: found.cursor }),
+  ];
 }
 
 function row(read) {

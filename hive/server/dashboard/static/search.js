@@ -1,66 +1,82 @@
 // Search results, or the newest memories, each with its provenance.
 
 import {
-  badge, card, code, el, empty, facts, filters, link, muted, notice, plural, time,
+  badge, card, code, el, empty, facts, filters, isolated, link, muted, plural, quoted, time,
 } from "./dom.js";
-import { linkTable, marks } from "./evidence.js";
+import { entry, linkTable } from "./entry.js";
+import { cutNotice } from "./notices.js";
+import { keyed } from "./patch.js";
 import { author, foreignBadge, provenance } from "./provenance.js";
 
 const PAGE_COUNT = 50;
+/** The limit of `list`. */
+const LISTED_COUNT_MAX = 1000;
 
-export async function search(page) {
-  const { q: text, prefix } = page.params;
+export function search(page) {
   page.add(
     filters(page, "Search", [
       ["q", "Question or keywords", { type: "search", autofocus: true }],
       ["prefix", "Namespace", { placeholder: "all" }],
     ]),
   );
-  if (!text) return newest(page);
-  const found = await page.call("dashboard_search", { text, prefix, count: PAGE_COUNT });
-  const { memories, recall: { links = [], dates = [], match, evidence_incomplete } = {} } = found;
-  const others = found.recall?.crowded_out ?? [];
-  const period = (each) => `Read “${each.text}” as ${time(each.since_ms)} to ${time(each.until_ms)}.`;
-  page.add(
-    found.warnings?.map((warning) => notice(warning)),
-    match === "weak" && notice("No memory is a strong match: hive may not know the answer."),
-    evidence_incomplete && notice(`Disputes and links may be missing: ${evidence_incomplete}`),
-    dates.map((each) => muted(period(each))),
-    links.length > 0 && card("Links", linkTable(links)),
-  );
-  if (!memories.length) return page.add(empty("No memory on this node matches."));
-  page.add(muted(plural(memories.length, "best match", "best matches")), memories.map(memoryCard));
-  page.add(others.length > 0 && muted("Also from other organisations"), others.map(memoryCard));
+  return page.liveStored(() => (page.params.q ? matches(page) : newest(page)));
 }
 
-async function newest(page, cursor) {
-  const found = await page.call("list", { prefix: page.params.prefix, count: PAGE_COUNT, cursor });
-  if (!cursor) page.add(found.warnings?.map((warning) => notice(warning)));
-  if (!cursor && !found.memories.length) {
-    return page.add(empty("No memories here. Add one with ", code('hive remember "…"')));
+async function matches(page) {
+  const { q: text, prefix } = page.params;
+  const found = await page.call("dashboard_search", { text, prefix, count: PAGE_COUNT });
+  const { memories, recall: { links = [], dates = [], crowded_out: others = [] } = {} } = found;
+  const dateRead = ({ text, since_ms: since, until_ms: until }) =>
+    muted("Read ", quoted(text), ` as ${time(since)} to ${time(until)}.`);
+  return [
+    dates.map(dateRead),
+    links.length > 0 && card("Links", linkTable(links)),
+    memories.length
+      ? muted(plural(memories.length, "best match", "best matches"))
+      : empty("No memory on this node matches."),
+    memories.map(memoryCard),
+    memories.length === PAGE_COUNT && cutNotice(`best ${PAGE_COUNT} matches`, "Narrow the search."),
+    others.length > 0 && muted("Also from other organisations"),
+    others.map(memoryCard),
+  ];
+}
+
+async function newest(page) {
+  const { state } = page.place;
+  const wanted = state.count ?? PAGE_COUNT;
+  const memories = [];
+  let cursor;
+  do {
+    const count = Math.min(wanted - memories.length, LISTED_COUNT_MAX);
+    const found = await page.call("list", { prefix: page.params.prefix, count, cursor });
+    memories.push(...found.memories);
+    cursor = found.cursor;
+  } while (cursor && memories.length < wanted);
+  if (!memories.length) return empty("No memories here. Add one with ", code('hive remember "…"'));
+
+  function onclick() {
+    state.count = wanted + PAGE_COUNT;
+    page.refresh();
   }
-  async function onclick({ target: button }) {
-    button.disabled = true;
-    await page.attempt(() => newest(page, found.cursor).then(() => button.remove()));
-    button.disabled = false;
-  }
-  page.add(!cursor && muted("Newest memories"), found.memories.map(memoryCard));
-  page.add(found.cursor && el("button", { onclick }, "Show older"));
+  return [
+    muted("Newest memories"),
+    memories.map(memoryCard),
+    cursor && el("button", { onclick }, "Show older"),
+  ];
 }
 
 function memoryCard(memory) {
   const claims = facts({
-    Source: memory.source,
-    Kind: memory.kind,
+    Source: memory.source && isolated(memory.source),
+    Kind: memory.kind && isolated(memory.kind),
     Confidence: memory.confidence,
     "Valid from": memory.valid_from_ms ? time(memory.valid_from_ms) : null,
     "Valid until": memory.valid_until_ms ? time(memory.valid_until_ms) : null,
+    Expires: memory.expires_at_ms ? time(memory.expires_at_ms) : null,
   });
-  return el(
+  const article = el(
     "article.card",
-    memory.title && el("h3", memory.title),
-    el("p.text", { dir: "auto" }, memory.text),
-    marks(memory),
+    entry(memory),
     el(
       "div.row",
       el("span", author(memory)),
@@ -68,11 +84,12 @@ function memoryCard(memory) {
       memory.match === "weak" && badge("weak match"),
       link(memory.namespace, "search", { prefix: memory.namespace }),
       muted(time(memory.hlc_ms)),
-      memory.tags.map((tag) => badge(`#${tag}`)),
+      memory.tags.map((tag) => badge(["#", isolated(tag)])),
       el("span.spacer"),
       link("Lineage", "lineage", { id: memory.id }),
       link("Links", "graph", { entity: memory.id }),
     ),
     el("details", el("summary", "Provenance"), provenance(memory), claims),
   );
+  return keyed(memory.id, article);
 }

@@ -1,0 +1,142 @@
+"""The operations that keep an open dashboard current: what has changed, and entries as of now."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Annotated, Final, NotRequired, TypedDict
+
+from hive.api.calls.arguments import digits_of
+from hive.api.calls.call import Call
+from hive.api.calls.operation import Cost, operation
+from hive.api.calls.schema import Range
+from hive.api.graph.lineage import LineageItem, traced_items
+from hive.api.read_gate import currency_warnings
+from hive.errors import ConfigError
+from hive.graph.marks import link_markings, stance_of
+from hive.graph.model import fact_of, format_time
+from hive.memory.deltas.bodies import (
+    ForgetBody,
+    InvalidateBody,
+    LinkBody,
+    LinkBodyV2,
+    content_of,
+    searchable_text,
+)
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.memory.stored_text import TextSource, stored
+from hive.node.concurrency.pacing import paced_map
+from hive.protocol.ports import Row
+from hive.wire.ids import DIGEST_BYTES, digest
+
+ID_COUNT_MAX: Final = 800
+"""So many ids fit in the body of a dashboard's request."""
+ROW_COUNT_MAX: Final = 64
+"""More new rows count as a change without being examined."""
+
+Ids = Annotated[Sequence[str], Range(0, ID_COUNT_MAX), "Whole ids."]
+
+
+class Poll(TypedDict):
+    """`row` is the next poll's `after_row`. A `mark` that differs from the last is a change too."""
+
+    row: int
+    mark: str
+    has_changed: bool
+
+
+class DashboardEntry(LineageItem):
+    """An item of a lineage, with the parts of a link and the reason that a delta gives."""
+
+    is_cut: bool
+    remark: NotRequired[Annotated[str, "Of a dispute, confirmation, invalidation or forget."]]
+    subject: NotRequired[str]
+    relation: NotRequired[str]
+    object: NotRequired[str]
+    valid_from: NotRequired[str | None]
+    valid_until: NotRequired[str | None]
+
+
+class DashboardEntries(TypedDict):
+    """Those that this node stores."""
+
+    entries: list[DashboardEntry]
+
+
+@operation(read_only=True, cost=Cost.ANSWER)
+async def dashboard_poll(
+    call: Call, after_row: Annotated[int, Range(0, 2**53)] | None = None, ids: Ids = ()
+) -> Poll:
+    """Report whether a delta has arrived after a row, or one of `ids` has expired.
+
+    It returns no stored text, so it adds nothing to the read log.
+    """
+    node = call.node
+    shown = await _stored(call, ids)
+    lines = await paced_map(node.render.log_entry, shown)
+    has_expired = any(line["state"] == "expired" for line in lines)
+    conditions = (
+        node.indexer.erasure_count,
+        node.retention.hidden_mark(),
+        node.access.policies.revision,
+        node.trust.revocation_index,
+        currency_warnings(call),
+    )
+    return {
+        "row": node.store.last_row(),
+        "mark": digest("hive/dashboard-mark", repr(conditions).encode()).hex(),
+        "has_changed": has_expired or after_row is None or _has_arrivals(call, Row(after_row)),
+    }
+
+
+def _has_arrivals(call: Call, row: Row) -> bool:
+    """Entries of the read log do not count, because a view's own reads write them."""
+    arrived = call.node.store.rows_after(row, ROW_COUNT_MAX)
+    kinds = {held.delta.header.kind for held in arrived}
+    return len(arrived) == ROW_COUNT_MAX or bool(kinds - {Kind.READS})
+
+
+@operation(read_only=True, cost=Cost.ANSWER)
+async def dashboard_entries(call: Call, ids: Ids) -> DashboardEntries:
+    """Show deltas of any kind as they are now, with their states and disputes."""
+    items = await traced_items(call, await _stored(call, ids))
+    return {"entries": await paced_map(partial(_entry, call), items)}
+
+
+async def _stored(call: Call, ids: Sequence[str]) -> list[Held]:
+    if any(len(digits_of(id)) != 2 * DIGEST_BYTES for id in ids):
+        raise ConfigError("`ids` must be whole ids", hint="`hive show PREFIX` prints the whole id")
+    wanted = [bytes.fromhex(id) for id in ids]
+    return [held for held in await paced_map(call.get, wanted) if held]
+
+
+def _entry(call: Call, item: LineageItem) -> DashboardEntry:
+    entry = DashboardEntry(**item, is_cut=False)
+    if (held := call.get(bytes.fromhex(item["id"]))) is None:
+        return entry
+    body = call.node.retention.body(held)
+    if isinstance(body, ForgetBody | InvalidateBody):
+        entry["text"] = ""
+        entry["remark"] = body.reason
+    elif isinstance(body, LinkBody | LinkBodyV2):
+        _add_link(entry, body, TextSource.of(held.delta))
+    elif body and (content := content_of(body)):
+        entry["is_cut"] = len(searchable_text(body)) > len(item["text"])
+        entry["valid_from"] = format_time(content.valid_from_ms) if content.valid_from_ms else None
+    return entry
+
+
+def _add_link(entry: DashboardEntry, body: LinkBody | LinkBodyV2, source: TextSource) -> None:
+    if (fact := fact_of(body)) is None:
+        return
+    is_stance = stance_of(fact.relation, fact.object) is not None
+    if is_stance and (reason := next(link_markings(fact)).text):
+        entry["text"] = ""
+        entry["remark"] = stored(reason, source)
+        return
+    entry["subject"] = stored(fact.subject, source)
+    entry["relation"] = stored(fact.relation, source)
+    entry["object"] = stored(fact.object, source)
+    entry["valid_from"] = format_time(fact.valid_from_ms)
+    entry["valid_until"] = format_time(fact.valid_until_ms)
