@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Annotated, Final, NotRequired, TypedDict
+from typing import Annotated, Final, NotRequired, TypedDict, cast
 
 from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import Call
@@ -112,7 +112,7 @@ async def _stored(call: Call, ids: Sequence[str]) -> list[Held]:
 
 
 def _entry(call: Call, item: LineageItem) -> DashboardEntry:
-    entry = DashboardEntry(**item, is_cut=False)
+    entry = cast("DashboardEntry", {**item, "is_cut": False})
     if (held := call.get(bytes.fromhex(item["id"]))) is None:
         return entry
     body = call.node.retention.body(held)
