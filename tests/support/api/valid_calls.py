@@ -473,7 +473,10 @@ OPERATOR_CALLS = {
     "dashboard_replication": {},
     "dashboard_close": {},
     "dashboard_entries": lambda samples: {"ids": [samples.id]},
-    "dashboard_poll": lambda samples: {"after_row": 0, "ids": [samples.id]},
+    "dashboard_poll": lambda samples: {
+        "after_row": samples.world.node(NODE).store.last_row(),
+        "ids": [samples.id],
+    },
     "dashboard_subject_requests": {},
     "dashboard_search": lambda samples: {"text": samples.text, **PAGE},
     "arrivals": PAGE,
