@@ -187,6 +187,8 @@ class HiveStore(BaseStore):
         prefix = _key_prefix(op.namespace_prefix)
         wanted = ValueFilter(self._items, prefix, op.filter)
         if not op.query:
+            if op.offset:  # the node can skip items only by an exact filter
+                wanted.narrow()
             skipped = op.offset if wanted.is_exact else 0
             count = min(op.offset - skipped + op.limit, PAGE_COUNT)
             listed = self._items.list(prefix, where=wanted.where, offset=skipped, count=count)

@@ -26,20 +26,30 @@ class ValueFilter:
 
     def __init__(self, items: Collection, prefix: str, wanted: Mapping[str, Any] | None) -> None:
         self._items = items
+        self._prefix = prefix
         self.where: dict[str, Any] | None = None
         self.is_exact = True
         """Whether `where` alone selects the right items."""
         if not wanted:
             return
         conditions = list(_conditions("value", _as_json(wanted)))
-        self.where = self._exact = {"$and": conditions}
-        undecided: dict[str, Any] = {"is_partial": True}
+        self._exact = {"$and": conditions}
+        self._undecided: dict[str, Any] = {"is_partial": True}
         has_room = 2 * len(conditions) < CONDITION_COUNT_MAX
         if has_room and not any(str(name).startswith("$") for name in wanted):
-            undecided["$or"] = [{f"value.{name}": None} for name in wanted]
-        if next(items.list(prefix, where=undecided, count=1), None):
-            self.where = {"$or": [self._exact, undecided]}
-            self.is_exact = False
+            self._undecided["$or"] = [{f"value.{name}": None} for name in wanted]
+        self.where = {"$or": [self._exact, self._undecided]}
+        self.is_exact = False
+        if not has_room:
+            self.narrow()
+
+    def narrow(self) -> None:
+        """Makes `where` exact if the node can decide every item. Finding out costs a request."""
+        if self.is_exact:
+            return
+        if not next(self._items.list(self._prefix, where=self._undecided, count=1), None):
+            self.where = self._exact
+            self.is_exact = True
 
     def passing(self, memories: Iterable[Memory]) -> Iterator[Memory]:
         if self.is_exact:

@@ -16,6 +16,8 @@ from hive import (
 )
 from hive.client.adapters import batches
 from hive.client.adapters.collection import Collection
+from hive.client.adapters.json_values import stored_form, to_json
+from hive.client.adapters.value_filter import ValueFilter
 from hive.node import config
 from hive.node.home import Home
 
@@ -127,3 +129,20 @@ def test_a_deletion_that_needs_approval_is_requested(served):
     for delete in (lambda: items.forget_all("a/"), lambda: items.put([], deleted=["b/1", "b/2"])):
         with pytest.raises(Refused, match="pending action"):
             delete()
+
+
+def test_a_value_filter_asks_the_node_nothing_until_it_is_narrowed(hive):
+    calls = Link(hive)
+    items = Collection(Client(calls), "langgraph.store", "home/filtered", None)
+    body = "leak " * 8_000
+    values = {"small": {"body": "dry"}, "large": {"body": body}, "other": {"body": body + "!"}}
+    items.put([stored_form(to_json(x), "", ()) | {"key": key} for key, x in values.items()])
+    for prefix, wanted, is_exact in (("", body, False), ("small", "dry", True)):
+        calls.memory_count = 0
+        found = ValueFilter(items, prefix, {"body": wanted})
+        assert calls.memory_count == 0
+        for _ in range(2):
+            (memory,) = found.passing(items.list(prefix, where=found.where))
+            assert values[memory["key"]] == {"body": wanted}
+            found.narrow()
+        assert found.is_exact == is_exact
