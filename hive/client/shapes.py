@@ -327,6 +327,7 @@ class ErasedMatch(TypedDict):
     digest: str
     erased: NotRequired[list[str]]
     holders: NotRequired[list[str]]
+    erased_ms: NotRequired[int]
 
 
 class ErasedMatches(TypedDict):

@@ -9,12 +9,14 @@ Clients import this module, so it uses the standard library only.
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Mapping
 from typing import Any, Final
 
 PARTS_FIELD: Final = "hive_parts"
 PART_SUFFIX: Final = ".part"
+PART_CHARACTERS: Final = 16 * 1_024
 _ADAPTERS: Final = ("adk.memory", "anthropic.files", "langgraph.store", "openai.session")
 
 _PART_KEY: Final = re.compile(r"(\0(.*)\0[0-9]+/[0-9a-f]{32}/)([0-9]{1,9})", re.DOTALL)
@@ -37,6 +39,14 @@ def item_key(namespace: str, kind: str, key: str | None) -> str | None:
     if kind == name:
         return key
     return found[2] if (found := _PART_KEY.fullmatch(key)) else None
+
+
+def item_word(key: str, text: str) -> str:
+    """One word that stands for a version of an item. `text` is its whole text, or its head's.
+
+    A subject erasure records it as a term, so that an adapter can recognise the item later.
+    """
+    return hashlib.sha256(f"{key}\0{text[:PART_CHARACTERS]}".encode(errors="replace")).hexdigest()
 
 
 def listed_parts(metadata: Mapping[str, Any]) -> tuple[str, int]:

@@ -6,6 +6,7 @@ An `erasure` entry has the key of its digests, and a list of items:
                             (`hive.memory.erasure.passages`). If it had metadata, two digests
                             follow for each cell: of its name, and of that with its value
     tCOUNT DIGEST           a term of `subject erase`, and its number of words
+    dMS DIGEST              when that term was erased, in Unix milliseconds
 
 The node writes a version before the forget, so it counts only once that version is unreadable. Each
 entry is a single block, which can be sent without the rest of the history.
@@ -27,7 +28,7 @@ from typing import Final, NamedTuple
 
 from hive.batches import batched
 from hive.memory.erasure.passages import Passages
-from hive.memory.erasure.terms import Term, word_runs
+from hive.memory.erasure.terms import word_runs
 from hive.store.import_log import CONTENT_BYTES_MAX, ImportLogEntry, is_id
 from hive.store.row_tree import RowTree
 
@@ -45,7 +46,7 @@ _BLOCK_START: Final = re.compile(r'\d+ \w+ 0 1 \["erasure(?:-key)?",')
 _PAYLOAD_BYTES_MAX: Final = CONTENT_BYTES_MAX - 256
 _DIGEST: Final = f"[0-9A-Za-z+/]{{{DIGEST_LENGTH}}}"
 _VERSION: Final = re.compile(rf"v[0-9A-Za-z+/]{{12}}(?: (?:{_DIGEST})+)*(?:;(?:{_DIGEST * 2})+)?")
-_TERM: Final = re.compile(rf"t[1-9]\d{{0,3}} {_DIGEST}")
+_TERM: Final = re.compile(rf"(?:t[1-9]\d{{0,3}}|d\d{{1,15}}) {_DIGEST}")
 
 
 class ErasureBlock(NamedTuple):
@@ -109,8 +110,11 @@ class Digests:
         cells = self.of_cells(passages)
         return " ".join((_id_item(id), *clues)) + (f";{cells}" if cells else "")
 
-    def term_item(self, term: Term) -> str:
-        return f"t{len(term.words)} {self.of(' '.join(term.words))}"
+    def term_item(self, words: Sequence[str]) -> str:
+        return f"t{len(words)} {self.of(' '.join(words))}"
+
+    def date_item(self, words: Sequence[str], at_ms: int) -> str:
+        return f"d{at_ms} {self.of(' '.join(words))}"
 
 
 def are_other_cells(one: str, other: str) -> bool:
@@ -133,6 +137,8 @@ class ErasedIndex:
     def __init__(self, key: bytes) -> None:
         self.digests = Digests(key)
         self.id_prefixes: set[bytes] = set()
+        self.term_dates_ms: dict[str, int] = {}
+        """By digest, when a term was last erased. Some terms have no date."""
         self._versions: dict[str, list[ErasedVersion]] = {}
         """By clue."""
         self._searched: dict[str, ErasedVersions] = {}
@@ -148,6 +154,10 @@ class ErasedIndex:
             if item[0] == "t":
                 self._word_counts.add(int(first))
                 self._terms.update(clues)
+                continue
+            if item[0] == "d":
+                (digest,) = clues
+                self.term_dates_ms[digest] = max(int(first), self.term_dates_ms.get(digest, 0))
                 continue
             version = ErasedVersion(b64decode(first), cells)
             self.id_prefixes.add(version.id_prefix)

@@ -60,6 +60,7 @@ class ErasedMatch(TypedDict):
     digest: Annotated[str, "Equal for two entries that have the same erased thing."]
     erased: NotRequired[Annotated[list[str], "For a record: the starts of its erased ids."]]
     holders: NotRequired[Annotated[list[str], "For a text: some current memories that have it."]]
+    erased_ms: NotRequired[Annotated[int, "For a term: when it was last erased, if that is known."]]
 
 
 class ErasedMatches(TypedDict):
@@ -150,7 +151,10 @@ def _matches(
     strings = (content.text, content.title, content.metadata, *names)
     for index in indexes:
         for digest in index.terms_in("\0".join(strings)):
-            yield {"position": position, "kind": "term", "digest": digest}
+            match = ErasedMatch(position=position, kind="term", digest=digest)
+            if digest in index.term_dates_ms:
+                match["erased_ms"] = index.term_dates_ms[digest]
+            yield match
     if not (content.text and any(index.has_clues for index in indexes)):
         return
     passages = Passages(content)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import TypeVar
 
 from hive.api.calls.call import Call
@@ -12,6 +13,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.erasure.passages import Passages
 from hive.memory.erasure.terms import Term
 from hive.memory.namespaces import is_namespace
+from hive.memory.parts import item_key, item_word
 from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.store.erased_passages import Digests
@@ -31,11 +33,27 @@ async def record_passages(call: Call, targets: Sequence[Held]) -> None:
     await _record(call, [(held.delta.header.namespace, held) for held in targets], item_of)
 
 
-async def record_term(call: Call, term: Term, namespaces: Iterable[str]) -> None:
-    if term.words:
-        await _record(
-            call, [(name, term) for name in namespaces if is_namespace(name)], Digests.term_item
-        )
+async def record_subject(
+    call: Call, term: Term, namespaces: Iterable[str], targets: Sequence[Held]
+) -> None:
+    """Records a term with the time, and a word for each adapter item among the targets.
+
+    The term alone would not keep out an item that has it within a longer word.
+    """
+
+    def word_of(held: Held) -> str:
+        content = views.content_in(held.delta)
+        key = content and item_key(held.delta.header.namespace, content.kind, content.key)
+        return item_word(key, content.text) if content and key and key == content.key else ""
+
+    items: list[tuple[str, Callable[[Digests], str]]] = []
+    for name in filter(is_namespace, namespaces if term.words else ()):
+        items.append((name, partial(Digests.term_item, words=term.words)))
+        items.append((name, partial(Digests.date_item, words=term.words, at_ms=call.now_ms)))
+    for held, word in zip(targets, await paced_map(word_of, targets), strict=True):
+        if word:
+            items.append((held.delta.header.namespace, partial(Digests.term_item, words=[word])))
+    await _record(call, items, lambda digests, item_of: item_of(digests))
 
 
 async def _record(

@@ -21,7 +21,7 @@ from hive.api.erasure.erasing import Erasure, sent_requests
 from hive.api.erasure.late_entries import SearchMark, late_gaps, marks_of, update_marks
 from hive.api.erasure.names import erase_names
 from hive.api.erasure.outboxes import outbox_gaps, search_outboxes
-from hive.api.erasure.passages import record_term
+from hive.api.erasure.passages import record_subject
 from hive.api.erasure.pending import as_target
 from hive.api.erasure.projects import project_warnings
 from hive.api.erasure.receipts import (
@@ -221,7 +221,9 @@ async def subject_erase(
         due = erasure.having("forgotten", "requested", "permanent", "failed")
         if not dry_run:
             matched = dict.fromkeys(match.namespace for match in selection.matches)
-            await record_term(call, wanted, matched or [prefix or call.default_namespace or ""])
+            own = [match.held for match in selection.matches if match.org == call.node.own.org]
+            places = matched or [prefix or call.default_namespace or ""]
+            await record_subject(call, wanted, places, own)
         if not dry_run and (recorded := await record_case(call, selection, due, prefix)):
             case = bytes.fromhex(recorded.id)
             await erasure.request(case)

@@ -8,6 +8,7 @@ version or none. The node knows this layout (`hive.memory.parts`), and erases an
 from __future__ import annotations
 
 import hashlib
+import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from functools import cached_property
@@ -19,12 +20,11 @@ from hive.client.adapters.batches import CHECK_LOCALLY, Item, Writer, requests_o
 from hive.client.client import Client
 from hive.client.previews import preview
 from hive.errors import ConfigError, NotFound, NotYetDurable
-from hive.memory.parts import PART_SUFFIX, PARTS_FIELD, listed_parts, parts_prefix
+from hive.memory.parts import PART_CHARACTERS, PART_SUFFIX, PARTS_FIELD, listed_parts, parts_prefix
 
 ScopeId = str | Sequence[str] | None
 
 TEXT_BYTES_MAX: Final = 64 * 1_024
-PART_CHARACTERS: Final = TEXT_BYTES_MAX // 4
 QUERY_BYTES_MAX: Final = TEXT_BYTES_MAX // 3
 """Unicode normalisation can triple the size of a text."""
 PREFIX_COUNT_MAX: Final = 1_000
@@ -170,8 +170,9 @@ class Collection:
         """Erases what `forgettable_ids` returned."""
         self._writer.write([], ids, once=False)
 
-    def naming_erased_subjects(self, texts: Mapping[str, str]) -> set[str]:
-        """The keys whose text has a term that `hive subject erase` took from this namespace."""
+    def subjects_erased_ms(self, texts: Mapping[str, str]) -> dict[str, float]:
+        """For each text with a term that `hive subject erase` took from this namespace, the time of
+        the latest such erasure. It is infinite for a term without a date."""
         scope = self._parent.get("scope_id", ())
         scope_ids = [scope] if isinstance(scope, str) else list(scope)
         pieces = [
@@ -179,12 +180,14 @@ class Collection:
             for key, text in texts.items()
             for start in range(0, len(text), PART_CHARACTERS)  # they overlap, so no term is cut
         ]
-        found: set[str] = set()
+        found: dict[str, float] = {}
         start = 0
         for request in requests_of([entry for _, entry in pieces]):
             for entries in batched(request, CHECKED_COUNT_MAX):
                 done = self._client.call("import_erased", namespace=self.namespace, entries=entries)
-                found.update(pieces[start + match["position"]][0] for match in done["matches"])
+                for match in done["matches"]:
+                    key, _ = pieces[start + match["position"]]
+                    found[key] = max(found.get(key, 0), match.get("erased_ms", math.inf))
                 start += len(entries)
         return found
 

@@ -3,9 +3,12 @@
 An event's key is the user's prefix and the event's id. Ids need only be unique in a session, so an
 event whose key another session holds gets a second key, which ends with its session's id.
 
-ADK adds the whole session after each turn, so an event that is merely missing would come back. Two
-facts keep it out: a memory without a session under its first key, which a deletion or `add_memory`
-leaves, and a term of `hive subject erase`.
+ADK adds the whole session after each turn, so an event that is merely missing would come back. Three
+facts keep it out:
+
+- A memory without a session is under its first key. A deletion or `add_memory` leaves one.
+- `hive subject erase` took this event, and recorded its `item_word`.
+- It has the term of such an erasure, and did not happen after that erasure.
 """
 
 from __future__ import annotations
@@ -15,12 +18,14 @@ import json
 import warnings
 from collections.abc import Mapping, Set
 from contextlib import suppress
+from datetime import datetime
 from typing import Any, Final
 
 from hive.api.calls.results import Memory
 from hive.client.adapters.batches import Item
 from hive.client.adapters.collection import SINGLE_READ_COUNT_MAX, Collection, well_formed
 from hive.errors import Conflict, NotFound
+from hive.memory.parts import item_word
 
 SESSION_MARK: Final = "\0"
 """Separates the session's id in a second key."""
@@ -79,14 +84,17 @@ class SessionEvents:
 
     def _without_erased_subjects(self, events: Mapping[str, Item]) -> dict[str, Item]:
         texts = {id: self._searched_text(id, item) for id, item in events.items()}
-        if withheld := self._items.naming_erased_subjects(texts):
+        erased_ms = self._items.subjects_erased_ms(texts)
+        withheld = {id for id, at_ms in erased_ms.items() if _happened_ms(events[id]) <= at_ms}
+        if withheld:
             warnings.warn("events that name an erased subject are not stored", stacklevel=2)
         return {id: item for id, item in events.items() if id not in withheld}
 
     def _searched_text(self, id: str, item: Item) -> str:
-        """All that a subject erasure can find in an event."""
+        """All that a subject erasure can find in an event, and the words that stand for it."""
+        words = (item_word(key, item["text"]) for key in (self._prefix + id, self._second_key(id)))
         metadata = json.dumps(list(item["metadata"].values()), ensure_ascii=False, default=str)
-        return well_formed("\0".join((item["text"], metadata, self._prefix, id)))
+        return well_formed("\0".join((item["text"], metadata, self._prefix, id, *words)))
 
     def _edit(self, id: str, memory: Memory, item: Item) -> None:
         custom = memory["metadata"].get("custom", {}) | item["metadata"]["custom"]
@@ -122,6 +130,10 @@ class SessionEvents:
 def id_of(memory: Memory, prefix: str) -> str:
     """The id that ADK knows an event or an entry by."""
     return str(memory["metadata"].get("event_id", memory["key"].removeprefix(prefix)))
+
+
+def _happened_ms(event: Item) -> int:
+    return int(datetime.fromisoformat(event["metadata"]["timestamp"]).timestamp() * 1_000)
 
 
 def _is_event(memory: Memory) -> bool:
