@@ -3,8 +3,8 @@
 An event's key is the user's prefix and the event's id. Ids need only be unique in a session, so an
 event whose key another session holds gets a second key, which ends with its session's id.
 
-ADK adds the whole session after each turn, so an event that is merely missing would come back. Three
-facts keep it out:
+ADK adds the whole session after each turn, so an event that is merely missing would come back.
+Three facts keep it out:
 
 - A memory without a session is under its first key. A deletion or `add_memory` leaves one.
 - `hive subject erase` took this event, and recorded its `item_word`.

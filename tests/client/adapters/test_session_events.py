@@ -1,6 +1,6 @@
 """What a subject erasure keeps out of ADK's sessions, against a real node and without ADK."""
 
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 import pytest
 
@@ -12,6 +12,7 @@ from hive.store.erased_passages import Digests
 pytestmark = pytest.mark.filterwarnings("ignore:events that name an erased subject")
 
 EARLIER = datetime(2020, 1, 1, tzinfo=UTC)
+LATER = datetime(2200, 1, 1, tzinfo=UTC)
 
 
 @pytest.fixture(scope="module")
@@ -39,10 +40,6 @@ class User:
         return sorted(memory["text"][:40] for memory in self.items.list())
 
 
-def later():
-    return datetime.now(UTC) + timedelta(hours=1)
-
-
 def test_events_that_had_the_term_within_a_word_stay_out(hive):
     user = User(hive, "home/within")
     first = {"1": "Dora Vogels Hund", "2": "hum " * 20_000 + "Dora Vogels Katze", "3": "kept"}
@@ -50,7 +47,7 @@ def test_events_that_had_the_term_within_a_word_stay_out(hive):
     user.add("first", first)
     user.add("second", second)
     user.erase("Dora Vogel")
-    for at in (EARLIER, later()):
+    for at in (EARLIER, LATER):
         user.add("first", first, at)
         user.add("second", second, at)
         assert user.texts() == ["kept"]
@@ -64,7 +61,7 @@ def test_a_term_keeps_out_earlier_events_but_no_later_ones(hive, term):
     user.add("first", {"1": "Dora Vogel is ill"})
     user.erase(term)
     user.add("first", {"1": "Dora Vogel is ill", "2": "Dora Vogel was never stored"})
-    user.add("second", {"3": "Dora Vogel is back"}, later())
+    user.add("second", {"3": "Dora Vogel is back"}, LATER)
     assert user.texts() == ["Dora Vogel is back"]
 
 
@@ -73,9 +70,9 @@ def test_a_term_without_a_date_keeps_out_later_events_until_it_is_repeated(hive,
     user = User(hive, "home/undated")
     user.add("first", {"1": "Dora Vogel is ill"})
     user.erase("Dora Vogel")
-    user.add("first", {"2": "Dora Vogel is back", "3": "kept"}, later())
+    user.add("first", {"2": "Dora Vogel is back", "3": "kept"}, LATER)
     assert user.texts() == ["kept"]
     monkeypatch.undo()
     user.erase("Dora Vogel")
-    user.add("first", {"2": "Dora Vogel is back"}, later())
+    user.add("first", {"2": "Dora Vogel is back"}, LATER)
     assert user.texts() == ["Dora Vogel is back", "kept"]
