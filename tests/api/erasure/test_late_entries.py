@@ -21,7 +21,8 @@ def test_a_late_entry_stays_a_gap_after_a_restart_and_a_narrower_request(in_worl
         world.partition("acme-2")
         await world.call("acme-2", "remember", text="Bruno paid", namespace="acme/orders")
         first = await world.call("acme-1", "subject_erase", term="Bruno", prefix="acme")
-        assert not first.get("warnings")  # the partition is not detected yet
+        (warning,) = first["warnings"]  # none about the store: the partition is not detected yet
+        assert warning.startswith("the outbox of acme-2 was not searched")
         await world.advance(wait_s)
         await world.stop("acme-1")
         await world.settle()
