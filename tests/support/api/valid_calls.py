@@ -324,6 +324,13 @@ async def _laptop(samples):
     return LAPTOP
 
 
+async def _steady_laptop(samples):
+    """After a partition both nodes dial, and a request fails if its link is being replaced."""
+    await _laptop(samples)
+    await samples.world.advance(10)
+    return LAPTOP
+
+
 async def _cut_off(operation, samples):
     """A call that names a memory which its agent's revocation has cut off."""
     world, agent = samples.world, samples.name("agent")
@@ -569,7 +576,7 @@ OPERATOR_CALLS = {
 }
 
 FINAL = {
-    "retire": _with("name", _laptop),
+    "retire": _with("name", _steady_laptop),
     "policy_retire": {"namespace": GUARDED},
     "org_leave": Request("org_leave", {"dry_run": True}, PARTNER),
     "org_expel": {"name": "bell"},
