@@ -5,8 +5,8 @@ position of a log, reads each delta once to compute it, and afterwards reads onl
 The store decides whether a match is an equal, live memory. A hash is too short to identify a text.
 
 Hashing a long log takes up to half a second, which a single command would never win back. Until a
-log has its hashes, a write searches the stored bytes for its text. A log that is searched often is
-hashed in the background.
+log has its hashes, a write searches the stored bytes for its text. The second such write starts the
+hashing in the background.
 """
 
 from __future__ import annotations
@@ -48,8 +48,6 @@ BYTE_SEARCH_COUNT_MAX: Final = 16
 """For so few hashes, a search of the bytes for each is faster than one loop over all positions."""
 SEARCHED_COUNT_MIN: Final = 512
 """A shorter log is hashed at once."""
-SEARCHES_BEFORE_HASHING: Final = 16
-"""Hashing costs as much as 20 to 100 searches, so a few writes do not pay for it."""
 _NO_MEMORY: Final = 0
 _UNREADABLE: Final = 1
 """In place of a hash. An unreadable delta may be repaired, so it matches every memory."""
@@ -162,7 +160,7 @@ class RecentWrites:
             return None
         search_count = (self._search_counts.get(log) or 0) + 1
         self._search_counts.put(log, search_count)
-        if search_count == SEARCHES_BEFORE_HASHING:
+        if search_count == 2:
             self._start_soon(partial(self._hash_in_background, head, count))
         return found
 

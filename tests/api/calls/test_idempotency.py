@@ -203,7 +203,6 @@ def test_hashes_are_read_again_after_a_log_was_rewritten(opened: Opened, length:
 
 def test_a_long_log_is_searched_until_it_has_been_hashed(opened: Opened, monkeypatch) -> None:
     monkeypatch.setattr("hive.api.calls.idempotency.SEARCHED_COUNT_MIN", 10)
-    monkeypatch.setattr("hive.api.calls.idempotency.SEARCHES_BEFORE_HASHING", 2)
 
     async def main() -> None:
         async with opened() as api:
