@@ -21,8 +21,10 @@ from hive.api.policy.actions import refresh
 from hive.api.policy.policies import policy_propose
 from hive.custody.keyfile import write_private
 from hive.errors import StateError
+from hive.moving.copying import POLL_S, READY_WAIT_S
 from hive.moving.plan import Plan, assertions_of
 from hive.node import config
+from hive.node.concurrency.waiting import until
 from hive.node.node import Node
 from hive.node.toml_text import edited
 from hive.policy import cedar, document
@@ -158,6 +160,7 @@ class MovedPolicies:
     async def _missing(self) -> list[Policy]:
         """A following node leaves a namespace to the policy that its organisation has given it."""
         if self._wanted:
+            await until(self._knows_log, POLL_S, READY_WAIT_S)
             await refresh(self._call)
         return [
             wanted
@@ -165,6 +168,13 @@ class MovedPolicies:
             if not (active := self._active(wanted))
             or not (self._plan.is_following or _is_as_strict(active, wanted))
         ]
+
+    def _knows_log(self) -> bool:
+        """A new node can be ready to write before it has heard that there is a governance log."""
+        governance = self._new.governance
+        if governance.is_enabled:
+            return not governance.status().is_catching_up
+        return not self._new.networking.first_catch_up.is_new()
 
     def _active(self, wanted: Policy) -> Policy | None:
         """The policy of the same namespace, without its file if it only restricts."""

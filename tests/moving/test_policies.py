@@ -80,6 +80,23 @@ def test_a_follower_that_cannot_propose_a_missing_policy_says_who_can(in_world):
         assert "no-clerk" in source
 
 
+def test_a_new_organisation_waits_for_the_log_before_it_proposes(in_world):
+    async def scenario(world):
+        source = 'namespace = "bell/pay"\naudit_reads = true'
+        await world.call("bell-1", "remember", text="Bea is paid", namespace="bell/pay")
+        await world.call("bell-1", "policy_propose", source=source, approve=True)
+        await world.advance(20)
+        machine = world.machines["bell-1"]
+        await homes.found_and_move(machine)
+        invite = (await world.call("acme-1", "org_invite", name="dorn"))["invite"]
+        await homes.join_and_move(world.machines["acme-1"], machine, invite)
+        (memory,) = (await world.call("bell-1", "list"))["memories"]
+        shown = await world.call("bell-1", "policy_show", namespace=memory["namespace"])
+        assert shown["policies"][0]["settings"]["audit_reads"]
+
+    in_world(scenario, names=("acme-1", "bell-1"))
+
+
 @pytest.mark.parametrize(
     ("old", "new"),
     [
