@@ -12,6 +12,7 @@ from typing import cast
 import trio
 
 from hive.api.admin.moving import Survey
+from hive.errors import StateError
 from hive.memory.namespaces import COMMONS
 from hive.moving.plan import Offer, Plan
 from hive.moving.switch import Switch
@@ -82,7 +83,7 @@ async def lose_disk(machine: Machine) -> None:
 
 async def found_and_move(machine: Machine) -> None:
     """`hive init --move --up`."""
-    survey = await _survey(machine)
+    survey = await survey_for_move(machine)
     org = survey["org"]
     rights = tuple((name, ALL_ACTIONS) for name in (org, COMMONS))
 
@@ -101,7 +102,7 @@ async def found_and_move(machine: Machine) -> None:
 
 async def follow(first: Machine, machine: Machine, role: str = "writer") -> None:
     """`hive invite --region` with `--writer` or `--standby`, and `hive join --move --up`."""
-    survey = await _survey(machine)
+    survey = await survey_for_move(machine)
     arguments = {"name": machine.name, "region": survey["region"], role: True}
     text = (await first.call("invite", None, arguments))["invite"]
 
@@ -125,11 +126,18 @@ async def join_and_move(founder: Machine, machine: Machine, text: str) -> None:
         await founder.call("org_approve", None, approval)
         attempt.finish(await attempt.ask())
 
-    await _move(machine, offer, await _survey(machine), enrol)
+    await _move(machine, offer, await survey_for_move(machine), enrol)
 
 
-async def _survey(machine: Machine) -> Survey:
+async def survey_for_move(machine: Machine) -> Survey:
+    """On a restored or reverted home, the operator follows the hint of the refusal."""
     await machine.stop()
+    try:
+        return cast("Survey", await machine.call_stopped("move_survey", None, {}))
+    except StateError as error:
+        if "hive confirm-revocations" not in error.hint:
+            raise
+    await machine.call_stopped("confirm_revocations", None, {})
     return cast("Survey", await machine.call_stopped("move_survey", None, {}))
 
 

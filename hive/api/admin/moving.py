@@ -24,6 +24,7 @@ from hive.memory.moved import original_body
 from hive.memory.proofs.bundle import parse_bundle_untrusted, write_bundle
 from hive.memory.reissue import origins_of
 from hive.node.concurrency.pacing import paced_map
+from hive.node.credentials.tokens import REVERTED_HINT
 from hive.node.home import ROOT
 from hive.node.identity.agent_table import AgentFilter
 from hive.node.inventory.declarations import GOVERNANCE_LOG
@@ -33,6 +34,7 @@ from hive.node.monitoring.federation.thefts import needs_new_federation
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.protocol.state.confirmation import CONFIRM_HINT
+from hive.store.lmdb.folder import previous_stores
 from hive.trust.links import keys_of
 from hive.trust.offline_recall import RECALL_DAYS, recall_days
 from hive.trust.records import RootRecord
@@ -126,12 +128,21 @@ def _is_personal(node: Node) -> bool:
 
 
 async def require_movable(call: Call) -> None:
-    """Raises a `HiveError` if a move would lose something."""
+    """Raises a `HiveError` if a move would lose a write or a protection."""
     node = call.node
     await node.outbox.review()
+    if node.tokens.has_doubted_token():  # the new home would accept it
+        message = "this home was reverted or copied, and may lack revocations of its tokens"
+        raise StateError(message, hint=REVERTED_HINT)
     if unconfirmed_members(node)[0]:
         message = "this home was restored or reverted, and may lack revocations"
         raise StateError(message, hint=CONFIRM_HINT)
+    if previous := ", ".join(map(str, previous_stores(node.home.store).values())):
+        raise StateError(
+            f"this home keeps a previous store, which forgets would no longer reach: {previous}",
+            hint="take any missing writes with `hive repair --from PATH`, and delete that folder. "
+            "Then try again",
+        )
     if node.settings.postgres_url:
         raise StateError(
             "this home has a Postgres copy, which forgets would no longer reach",

@@ -66,10 +66,12 @@ from hive.wire.ids import FederationId, Inception, RecordId
 
 DEADLINE_S: Final = 5
 FIRST_AGENT: Final = "me"
-NO_PEER_HINT: Final = (
-    "start another node of the federation and repeat this, if necessary with `--peer HOST:PORT`; "
-    "without one, pass `--from BACKUP`, and only if that fails too, run `hive restore BACKUP`"
+_START_PEER: Final = (
+    "start another node of the federation and repeat this, if necessary with `--peer HOST:PORT`"
 )
+RESTORE_HINT: Final = f"{_START_PEER}; without one, run `hive restore BACKUP`"
+BACKUP_HINT: Final = f"{_START_PEER}; without one, pass `--from BACKUP`"
+"""Only for a store that still opens: a backup replaces its damaged records."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +103,8 @@ class Rebuilder:
                 f"{self._home.path} contains keys but no settings",
                 hint="run `hive restore BACKUP`, or name a running peer with `--peer HOST:PORT`",
             )
-        records = [parse_untrusted(each).record for each in self._own_records(None, self._peers)]
+        envelopes = self._own_records(None, self._peers, f"{RESTORE_HINT}. {_REJOIN}")
+        records = [parse_untrusted(each).record for each in envelopes]
         node = records[-1]
         org = next(each for each in reversed(records) if isinstance(each, OrgRecord))
         assert isinstance(node, NodeRecord)
@@ -161,7 +164,7 @@ class Rebuilder:
                     return None
                 require_sound_pages(data)
                 fault_count = store.reindex()
-                self._complete_records(store, backup)
+                self._complete_records(store, backup, RESTORE_HINT if backup else BACKUP_HINT)
                 return fault_count
         except UNREADABLE as error:
             is_damage = isinstance(error, StoreDamaged | RebuildNeeded)
@@ -179,7 +182,7 @@ class Rebuilder:
                 with LmdbStore(fresh) as store:
                     was_empty = is_complete and not store.last_row() and not any(store.records())
                     store.apply([PutMeta(RESTORED, encode((0, 0)))])
-                    self._complete_records(store)
+                    self._complete_records(store, None, RESTORE_HINT)
                 for index in (home.recall, home.graph):
                     remove_index(index)
                 old = replace_store(fresh, home.store, keeps_old=not was_empty)
@@ -190,14 +193,19 @@ class Rebuilder:
             if lock is not None:
                 lock.release()
 
-    def _complete_records(self, store: LmdbStore, backup: Path | None = None) -> None:
-        """Fetches the node's own trust chain, which it needs to connect, if that is damaged."""
+    def _complete_records(self, store: LmdbStore, backup: Path | None, hint: str) -> None:
+        """Fetches the node's own trust chain, which it needs to connect, if that is damaged.
+
+        `hint` is for the error if no peer supplies it.
+        """
         settings = self._home.settings()
         try:
             federation = FederationId(bytes.fromhex(settings.federation))
         except ValueError:
-            hint = "copy `federation` from config.toml of another node"
-            raise ConfigError("the federation id is not hexadecimal", hint=hint) from None
+            raise ConfigError(
+                "the federation id is not hexadecimal",
+                hint="copy `federation` from config.toml of another node",
+            ) from None
         damaged, own = damaged_records(store, federation), self._keyring.signer(NODE).public
         if backup is not None:  # its records are verified whenever they are loaded
             with blaming_backup(), opened_backup(backup) as source:
@@ -211,11 +219,12 @@ class Rebuilder:
             return
         remembered = map(format_address, PeerCache(self._home, (), Log()).remembered())
         addresses = dict.fromkeys((*self._peers, *settings.bootstrap, *remembered))
-        envelopes = {parse_untrusted(e).id: e for e in self._own_records(federation, [*addresses])}
+        fetched = self._own_records(federation, [*addresses], hint)
+        envelopes = {parse_untrusted(each).id: each for each in fetched}
         store.apply([PutRecord(id, e, is_repair=True) for id, e in envelopes.items()])
 
     def _own_records(
-        self, federation: FederationId | None, addresses: Sequence[str]
+        self, federation: FederationId | None, addresses: Sequence[str], hint: str
     ) -> tuple[bytes, ...]:
         """Fetches and verifies this node's trust chain. Without a federation id, the node record
         must be signed by an issuer key that is in this keyring."""
@@ -242,7 +251,6 @@ class Rebuilder:
         )
         if reply is None:
             said = "; ".join(map(str, heard)) or "no peer is known"
-            hint = NO_PEER_HINT if federation else f"{NO_PEER_HINT}. {_REJOIN}"
             raise StateError(f"no peer supplied this node's trust records: {said}", hint=hint)
         return reply.records
 

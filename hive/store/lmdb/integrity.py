@@ -37,7 +37,8 @@ def require_sound_file(path: Path, *, was_killed: bool) -> None:
         raise StoreDamaged(f"{path} cannot be read: {error}", hint=DAMAGED_HINT) from None
     marker = path.with_name(MARKER_FILE)
     if size == 0 and marker.exists():
-        raise StoreDamaged(f"{path} is missing or empty", hint=DAMAGED_HINT)
+        hint = "run `hive repair` to fetch it from peers; without a peer, run `hive restore BACKUP`"
+        raise StoreDamaged(f"{path} is missing or empty", hint=hint)
     if 0 < size <= (WALK_AFTER_KILL_BYTES_MAX if was_killed else WALK_BYTES_MAX):
         require_sound_pages(path)
 

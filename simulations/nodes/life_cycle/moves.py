@@ -12,14 +12,13 @@ from contextlib import suppress
 from dataclasses import fields, replace
 from typing import Final
 
-from hive.errors import HiveError, NotFound, StateError
+from hive.errors import HiveError, NotFound
 from hive.node.config import NodeConfig
 from hive.node.inventory.files import undeclared_files
 from hive.node.inventory.stored import undeclared_in
 
 from .. import homes
 from ..disk import Image
-from ..machine import Machine
 from ..reference.model import Holdings, Model, Write
 from ..reference.ordered_keys import Key
 from ..script import RESTRICTED, agent_name
@@ -130,7 +129,7 @@ class Moves:
         machine.home.restore(image)
         self._session.report.operations.add("move_survey")
         try:
-            await _survey(machine)
+            await homes.survey_for_move(machine)
         except HiveError as error:
             if not any(each in str(error) for each in REFUSALS):
                 raise
@@ -208,17 +207,6 @@ class Moves:
     async def _texts(self, node: str, **filters: object) -> set[str]:
         page = await self._session.call(node, "list", count=PAGE_COUNT, **filters)
         return _words([each["text"] for each in page["memories"]])
-
-
-async def _survey(machine: Machine) -> None:
-    """On a restored or reverted home, the operator follows the hint of the refusal."""
-    try:
-        await machine.call_stopped("move_survey", None, {})
-    except StateError as error:
-        if "hive confirm-revocations" not in error.hint:
-            raise
-        await machine.call_stopped("confirm_revocations", None, {})
-        await machine.call_stopped("move_survey", None, {})
 
 
 def _merged(first: Holdings, second: Holdings) -> Holdings:

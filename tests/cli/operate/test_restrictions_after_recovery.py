@@ -114,11 +114,51 @@ def test_a_move_keeps_the_assertions_that_a_read_rule_depends_on(tmp_path):
 @id("doctors") forbid (principal, action == Hive::Action::"recall", resource)
 unless { principal.assertions.contains("doctor") && !principal.assertions.contains("temp") };'''"""
     set_policy(laptop, "home/patients", rules)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(moving, "needs_new_federation", lambda *_: True)  # as after a theft
-        laptop.ask("init", "--move", "--yes")
+    assert move(laptop).exit_code == 0
     assert texts(laptop, "-a", "ann") == ["Ada has an ear infection"]
     assert texts(laptop, "-a", "bob") == texts(laptop, "-a", "clerk") == []
+
+
+def move(laptop):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(moving, "needs_new_federation", lambda *_: True)  # as after a theft
+        return laptop.type("init", "--move", "--yes")
+
+
+def test_a_copied_home_moves_its_tokens_only_after_the_confirmation(laptop):
+    laptop.ask("token", "create", "--agent", "me")
+    replace_by_copy(laptop)
+    assert "hive confirm-revocations" in move(laptop).stderr
+    assert doubted_before_ms(laptop)
+    laptop.ask("confirm-revocations", "--yes")
+    assert move(laptop).exit_code == 0
+
+
+def test_a_move_leaves_no_previous_store_out_of_the_reach_of_forgets(laptop, tmp_path):
+    laptop.ask("backup", str(tmp_path / "monday"))
+    laptop.ask("remember", "Only the previous store has this")
+    laptop.ask("restore", str(tmp_path / "monday"))
+    previous = laptop.home / "store.before-1"
+    assert f"forgets would no longer reach: {previous}" in move(laptop).stderr
+    laptop.ask("repair", "--from", str(previous))
+    shutil.rmtree(previous)
+    assert move(laptop).exit_code == 0
+    assert texts(laptop) == ["Only the previous store has this"]
+
+
+def test_a_lone_home_with_an_empty_store_is_sent_to_the_restore(laptop, tmp_path):
+    add_patient_and_clerk(laptop)
+    set_policy(laptop, "home/patients", NO_CLERK)
+    backup = str(tmp_path / "monday")
+    laptop.ask("backup", backup)
+    (laptop.home / "store/data.mdb").write_bytes(b"")
+    for words in (["list"], ["repair", "--from", backup]):
+        advice = laptop.type(*words).stderr
+        assert "`hive restore BACKUP`" in advice
+        assert "--from" not in advice
+    laptop.ask("restore", backup)
+    assert texts(laptop) == ["Ada has an ear infection"]
+    assert texts(laptop, "-a", "clerk") == []
 
 
 def doubted_before_ms(laptop):
