@@ -66,3 +66,4 @@ def test_a_writer_stores_only_what_its_invite_allows(in_world):
         assert world.files_containing("acme-9", "nine")
         assert world.files_containing("acme-1", "six")
         assert not world.files_containing("acme-9", "Dismiss")
+        assert world.node("acme-9").settings.strict_interest, "super-peer duty would widen it"
