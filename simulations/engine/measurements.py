@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from hive.wire.clock import MILLISECOND_US, SECOND_US
@@ -117,7 +117,7 @@ class Measurements:
     signatures_verified_per_node: Mapping[str, int] | None = None
     samples: Mapping[str, NodeSample] | None = None
     """By node name. Without them, every node counts once and for the whole duration."""
-    links: LinkUsage | None = None
+    links: LinkUsage | None = field(default=None, compare=False)
     catch_ups: Sequence[CatchUp] = ()
     copies_per_delivery: float | None = None
     """How often a node that stored a write received it, on average."""
