@@ -20,6 +20,7 @@ OWN_NAMES: Final = (
     "config.partial",
     "config.toml",
     "control.sock",
+    "dashboard.port*",
     "first-settings.*",
     "graph",
     "idempotency.sqlite*",
