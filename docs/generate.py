@@ -23,6 +23,7 @@ from hive.api.calls.schema import Schema
 from hive.api.registry import operations
 from hive.node.config import NodeConfig
 from hive.node.inventory.declarations import INVENTORY
+from hive.node.inventory.items import Erasure, Item, Move, Restore, Scope
 from hive.node.reporting.findings import Code
 from hive.server.mcp import catalogue
 
@@ -623,25 +624,36 @@ def verification_page() -> Iterator[str]:
     yield from layouts["paragraphs"]()
 
 
+def _is_bookkeeping(item: Item) -> bool:
+    """Whether the item is textless state in the store that each node makes for itself."""
+    return (
+        not item.files
+        and item.scope in (Scope.OWN, Scope.DERIVED)
+        and item.restore is not Restore.REVERTED
+        and (item.move, item.erasure) == (Move.REBUILT, Erasure.NO_TEXT)
+    )
+
+
+def _treatment(item: Item) -> tuple[str, ...]:
+    fields = item.scope, item.backup, item.restore, item.move, item.erasure, item.retire
+    return tuple(field.value for field in fields)
+
+
 def with_inventory(page: str) -> str:
-    """formats.md with the current table of a home's contents. Adjacent equal rows are merged."""
+    """formats.md with the current tables of a home's contents. Adjacent equal rows are merged."""
+    columns = "Scope", "Backup", "Restore", "Move", "Erasure", "Retirement"
+    stored = [item for item in INVENTORY if not item.files and not _is_bookkeeping(item)]
     rows = [
-        (
-            item.contents,
-            ", ".join(f"`{each}`" for each in item.files) or "in the store",
-            item.scope.value,
-            *(each.value for each in (item.backup, item.restore, item.move, item.erasure)),
-            item.retire.value,
-        )
+        (". ".join(item.contents for item in items), *treatment)
+        for treatment, items in itertools.groupby(stored, _treatment)
+    ]
+    page = _with_table(page, _table(("Contents", *columns), rows))
+    rows = [
+        (item.contents, ", ".join(f"`{path}`" for path in item.files), *_treatment(item))
         for item in INVENTORY
+        if item.files
     ]
-    rows = [
-        (". ".join(row[0] for row in group), *treatment)
-        for treatment, group in itertools.groupby(rows, lambda row: row[1:])
-    ]
-    columns = "Contents", "Path", "Scope", "Backup", "Restore", "Move", "Erasure", "Retirement"
-    table = _table(columns, rows)
-    return _with_table(page, table)
+    return _with_table(page, _table(("Contents", "Path", *columns), rows))
 
 
 def with_findings(page: str) -> str:
