@@ -110,6 +110,7 @@ EXPLAINED_ELSEWHERE = {
     "hive kg contradictions": {"Links with": "graph.md#contradictions-and-disagreements"},
     "hive kg query": {"Without ENTITY": "../agents/knowledge-graph.md"},
     "hive kg import": {"The fields are": "graph.md#import"},
+    "hive kg link": {"Name a memory": "graph.md#names-and-rights"},
     "hive kg invalidate": {"Nothing is erased": "graph.md#times"},
     "hive dashboard": {"The node serves it": "../operate/dashboard.md"},
     "hive doctor": {"Risks to data": "../operate/operations.md#run-the-doctor"},
@@ -151,6 +152,7 @@ EXPLAINED_ELSEWHERE = {
     "hive token create": {"The token grants": "../agents/credentials.md#tokens"},
     "hive token revoke": {"ID is the": "../agents/credentials.md#tokens"},
     "hive keys backup": {"The key `seeds`": "access.md#many-agents"},
+    "hive keys reseed": {"An existing agent": "access.md#many-agents"},
     "hive keys session": {"The agent's own key": "custody.md#keys-in-an-ssh-agent"},
     "hive keys unlock": {"The secret comes": "custody.md#pins-and-tokens"},
     "hive revoke": {
@@ -221,8 +223,9 @@ API_INTRODUCTION = """\
 Every interface calls these operations. Unknown arguments and wrong types are errors. An operation's
 section describes its own arguments and results, and names the [shared arguments](#shared-arguments)
 and [shared results](#shared-results) that it has. An argument is optional unless it is marked as
-required. A final `?` means that it also accepts null, and braces list an object's fields. Many
-results also have `warnings`, a list of messages that a program should show to its user.
+required, and is a string unless its description gives a type. A final `?` means that it also
+accepts null, and braces list an object's fields. Many results also have `warnings`, a list of
+messages that a program should show to its user.
 
 Agent operations also take `agent`, with which the operator chooses whom to act as: see
 [callers and tokens](../compliance/access.md). Those that read memories also take `must_see` and
@@ -522,12 +525,14 @@ def _type_name(schema: Schema) -> str:
 
 def _argument(name: str, request: Schema) -> Row:
     schema = request["properties"][name]
-    default = f", default `{json.dumps(schema['default'])}`" if schema.get("default") else ""
+    default = f"default `{json.dumps(schema['default'])}`" if schema.get("default") else ""
     meaning = schema.get("description") or schema.get("anyOf", [{}])[0].get("description", "")
     is_required = name in request["required"]
     mention = f"`{name}` (required)" if is_required else f"`{name}`"
-    presence = ", required" if is_required else default
-    return Row(name, mention, (f"`{name}` ({_type_name(schema)}{presence})", meaning))
+    type_name = _type_name(schema)
+    notes = "" if type_name == "string" else type_name, "required" if is_required else default
+    details = ", ".join(filter(None, notes))
+    return Row(name, mention, (f"`{name}` ({details})" if details else f"`{name}`", meaning))
 
 
 def _arguments(operation: Operation) -> list[Row]:
