@@ -10,7 +10,7 @@ from hive.api.calls.content import checked_key
 from hive.api.calls.filters import orgs_named
 from hive.api.calls.mistakes import namespace_warnings
 from hive.api.calls.schema import ECHO_MAX
-from hive.api.coordination.ordered_keys import ordered_version
+from hive.api.coordination.ordered_keys import ordered_versions
 from hive.api.relocated import find_relocated, follow_key, has_current_value
 from hive.errors import ConfigError, Conflict, NotFound
 from hive.memory.deltas.log import Held
@@ -47,6 +47,21 @@ def current_in(call: Call, life: Life) -> Held | None:
     return held if held and call.node.retention.content(held) else None
 
 
+async def current_by_key(
+    call: Call, namespace: str, keys: Sequence[str], org: str | None = None
+) -> list[Held | None]:
+    """The current version of each key."""
+    is_own_and_readable = not org and call.may_read(namespace)
+    if is_own_and_readable and is_coordinated(call.node, namespace):
+        return await ordered_versions(call, namespace, keys)
+    await call.node.key_order.settle([namespace])
+    found = []
+    for key, life in zip(keys, await lives_by_key(call, namespace, keys, org), strict=True):
+        held = current_in(call, life)
+        found.append(await follow_key(call, namespace, key, held) if is_own_and_readable else held)
+    return found
+
+
 async def find_memory(
     call: Call, id: str | None, key: str | None, namespace: str | None, org: str | None
 ) -> Held:
@@ -59,13 +74,7 @@ async def find_memory(
         problem = "the argument 'id' is missing" if id is None else "an id and a key are mixed"
         raise ConfigError(problem, hint="give either `id`, or `key` and its namespace")
     name = call.namespace(namespace)
-    if not org and is_coordinated(call.node, name) and call.may_read(name):
-        held = await ordered_version(call, name, key)
-    else:
-        await call.node.key_order.settle([name])
-        held = current_in(call, *await lives_by_key(call, name, [key], org))
-        if not org and call.may_read(name):
-            held = await follow_key(call, name, key, held)
+    (held,) = await current_by_key(call, name, [key], org)
     if held is None:
         hint = "a key is exact, and belongs to one namespace and organisation: see `hive list`"
         raise NotFound(

@@ -88,6 +88,12 @@ class Methods(ABC):
         """Get the current version of a memory by its key, or by the id of any of its versions."""
         return cast("results.Current", self.call("get", id=id, **options))
 
+    def get_many(
+        self, keys: Sequence[str], **options: Unpack[shapes.GetManyOptions]
+    ) -> shapes.GetManyResult:
+        """Get the current versions of this organisation's keys, without their evidence."""
+        return cast("shapes.GetManyResult", self.call("get_many", keys=keys, **options))
+
     def history(
         self, id: str | None = None, **options: Unpack[shapes.HistoryOptions]
     ) -> shapes.HistoryResult:
@@ -371,6 +377,12 @@ class AsyncMethods(ABC):
     ) -> results.Current:
         """Get the current version of a memory by its key, or by the id of any of its versions."""
         return cast("results.Current", await self.call("get", id=id, **options))
+
+    async def get_many(
+        self, keys: Sequence[str], **options: Unpack[shapes.GetManyOptions]
+    ) -> shapes.GetManyResult:
+        """Get the current versions of this organisation's keys, without their evidence."""
+        return cast("shapes.GetManyResult", await self.call("get_many", keys=keys, **options))
 
     async def history(
         self, id: str | None = None, **options: Unpack[shapes.HistoryOptions]

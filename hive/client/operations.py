@@ -15,6 +15,7 @@ READS: Final = frozenset(
         "entity_get_by_alias",
         "find_paths",
         "get",
+        "get_many",
         "history",
         "import_erased",
         "import_history",

@@ -296,6 +296,18 @@ class GetOptions(Place, Reaching, arguments.ReadOptions, total=False):
     org: str | None
 
 
+class GetManyOptions(Place, arguments.ReadOptions, total=False):
+    pass
+
+
+class Values(TypedDict):
+    memories: list[results.Memory]
+
+
+class GetManyResult(Values, results.Warned, total=False):
+    pass
+
+
 class HistoryOptions(Place, arguments.ReadOptions, total=False):
     count: int
     cursor: str

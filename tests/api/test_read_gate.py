@@ -36,6 +36,7 @@ SEARCHES = {
     "changes": {"from_start": True},
     "kg_query": {"entity": DORA},
     "key_prefixes": {},
+    "get_many": {"keys": [f"{SECRET}/home"]},
     "forget": {"key": f"{SECRET}/home", "dry_run": True},
 }
 LOOKUPS = ["get", "history", "show", "lineage_bundle"]

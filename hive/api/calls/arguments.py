@@ -15,6 +15,8 @@ from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 
 PREFIX_DIGITS_MIN: Final = 6
 ITEM_COUNT_MAX: Final = 4_096
+KEY_COUNT_MAX: Final = 256
+"""The keys in one call of `get_many`."""
 SUBSTRING_COUNT_MAX: Final = 128
 VERSION_ID_COUNT_MAX: Final = 4_096
 TIME_MS_MAX: Final = 253_402_300_799_999
@@ -125,6 +127,9 @@ class Item(MemoryFields, total=False):
     key: Key | None
     if_absent: IfAbsent
     if_version: IfVersion
+    first_created_field: Annotated[
+        str, Range(1, 64), "If `key` has a value, keep its first creation time in this metadata."
+    ]
 
 
 class MemoryChanges(MemoryFields, total=False):

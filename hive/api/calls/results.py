@@ -44,6 +44,7 @@ class WrittenIds(Acknowledged):
 
     ids: list[str]
     expiries_ms: NotRequired[Annotated[list[int], "If any expires: when each does, or 0."]]
+    kept: NotRequired[Annotated[list[int], "Positions of `if_absent` items whose key had a value."]]
 
 
 class Written(Acknowledged):

@@ -174,16 +174,18 @@ class OrderedKeys:
         raise ordering.unavailable("too few holders stored the new version", False)
 
 
-async def ordered_version(call: Call, namespace: str, key: str) -> Held | None:
-    """A linearizable read of a key in a coordinated namespace that the caller may read."""
-    table = await call.node.key_order.read(namespace, [checked_key(key)])
+async def ordered_versions(call: Call, namespace: str, keys: Sequence[str]) -> list[Held | None]:
+    """A linearizable read of keys in a coordinated namespace that the caller may read."""
+    table = await call.node.key_order.read(namespace, [*map(checked_key, dict.fromkeys(keys))])
     await OrderedKeys(call, table).await_values()
-    if table.values[key].is_recovered and len(call.node.access.holders.owners(namespace)) > 1:
+    values = [table.values[key] for key in keys]
+    is_recovered = any(value.is_recovered for value in values)
+    if is_recovered and len(call.node.access.holders.owners(namespace)) > 1:
         call.warnings.append(
             f"the table of {namespace} was lost, so this is the key's latest stored version, which "
             "another organisation may have replaced; write or forget the key to settle it"
         )
-    return table.values[key].held
+    return [value.held for value in values]
 
 
 @asynccontextmanager

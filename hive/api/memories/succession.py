@@ -15,6 +15,7 @@ from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.delta import PARENT_COUNT_MAX, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
+from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.deltas.version_hints import hints_in, with_hints
 from hive.memory.life_cycle import Life, Version
 from hive.node.presentation import views
@@ -33,6 +34,13 @@ def given_date_ms(life: Life, current: Held) -> int:
     date_ms, source = content.created_at_ms if content else 0, life.get(life.current.text_id)
     carried = [x for x in (life.current, source) if x and (x.origins or x is not life.current)]
     return 0 if any(each.signed_ms == date_ms for each in carried) else date_ms
+
+
+def first_created_ms(current: Held, field: str) -> int:
+    """The time that an earlier put has kept in this metadata field, or else the version's date."""
+    old = _dated(current)
+    kept = parse_metadata(old.metadata).get(field)
+    return kept if type(kept) is int else old.created_at_ms
 
 
 def is_unchanged(life: Life, current: Held, new: Content) -> bool:

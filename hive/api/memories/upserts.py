@@ -19,7 +19,7 @@ import trio
 from hive.api.calls.admission import decide
 from hive.api.calls.arguments import Item
 from hive.api.calls.call import Call
-from hive.api.calls.content import checked_content
+from hive.api.calls.content import checked_content, with_metadata_field
 from hive.api.calls.drafts import memory_draft
 from hive.api.calls.idempotency import LOOK_BACK_COUNT, Statement, short_hash, statement_of
 from hive.api.calls.queueing import STALE_WARNING, is_offline
@@ -29,6 +29,7 @@ from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write
 from hive.api.lookup import current_in, life_of, lives_by_key, require_value
 from hive.api.memories.part_expiry import expire_parts
 from hive.api.memories.succession import (
+    first_created_ms,
     is_unchanged,
     next_ordered_version,
     next_version,
@@ -71,6 +72,8 @@ class Put:
     position: int = 0
     was_written: bool = False
     """By an earlier request with the same `Idempotency-Key`."""
+    is_kept: bool = False
+    """Whether `if_absent` has left the key's memory in place."""
 
 
 class Batch:
@@ -209,6 +212,8 @@ class Batch:
                     "`if_absent` and `if_version` need a key, and exclude each other",
                     hint="give `key` and one of them",
                 )
+            if "first_created_field" in item and content.key is None:
+                raise ConfigError("`first_created_field` needs a key", hint="give `key`")
             parents = [self._call.find(id).delta.id for id in item.get("parents", ())]
             return Put(item, content, parents, memory_draft(content, parents), position=position)
 
@@ -253,8 +258,11 @@ class Batch:
             call.warnings.append(STALE_WARNING)
 
     async def _apply_key(self, put: Put, key: str, life: Life) -> None:
-        ordered, own, content = self._ordered, current_in(self._call, life), put.content
+        ordered, own = self._ordered, current_in(self._call, life)
         current = ordered.current(key) if ordered else own
+        if field := put.item.get("first_created_field"):
+            _keep_first_date(put, field, life, await self._newest(key, current))
+        content = put.content
         if (version := put.item.get("if_version")) is not None:
             await require_value(self._call, key, await self._newest(key, current), version)
         if put.item.get("if_absent"):
@@ -262,7 +270,8 @@ class Batch:
         if current is None:
             return
         put.id, put.draft = current.delta.id, None
-        if not put.item.get("if_absent"):
+        put.is_kept = put.item.get("if_absent", False)
+        if not put.is_kept:
             if self._once and own and own.delta.id == put.id and _has_same_expiry(put, current):
                 kept = replace(content, expires_at_ms=expires_at_ms(current.delta.header))
                 if is_unchanged(life, current, kept):
@@ -299,6 +308,17 @@ class Batch:
                 current = (await life_of(self._call, held)).current
                 if current and current.id == held.delta.id:
                     put.draft, put.id = None, held.delta.id
+
+
+def _keep_first_date(put: Put, field: str, life: Life, newest: Held | None) -> None:
+    """Adds the creation time of the key's value to the metadata that will replace it."""
+    if newest is None:
+        return
+    is_own = life.current is not None and life.current.id == newest.delta.id
+    if is_own and is_unchanged(life, newest, put.content):
+        return  # a repeat of the request that created the key must not write a second version
+    put.content = with_metadata_field(put.content, field, first_created_ms(newest, field))
+    put.draft = memory_draft(put.content, put.parents)
 
 
 def _has_same_expiry(put: Put, stored: Held) -> bool:

@@ -4,7 +4,8 @@ Each check builds the expected body from the request and compares. A target that
 such as the current version of a memory, is traced through the cited deltas to the id or key in the
 request. A delta's id is the hash of its header, so the node cannot invent such a trace.
 
-A node can still leave a write out, or choose an older version of the right memory.
+A node can still leave a write out, or choose an older version of the right memory. It also chooses
+the time in a `first_created_field`, whose source may be in another namespace of a project.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from dataclasses import asdict, replace
 from typing import Any, Final, TypeAlias, cast
 
 from hive.api.calls.arguments import Item
-from hive.api.calls.content import checked_content, normalised
+from hive.api.calls.content import checked_content, normalised, with_metadata_field
 from hive.api.calls.times import time_of
 from hive.errors import ProtocolViolation
 from hive.graph.marks import CONFIRMS, CONTRADICTS
@@ -160,6 +161,10 @@ class RequestCheck:
         if (found := content_in(delta)) is None:
             return False
         wanted = _with_node_times(checked_content(cast("Item", fields)), found, fields)
+        if field := item.get("first_created_field"):
+            first_ms = parse_metadata(found.metadata).get(field)
+            if type(first_ms) is int:
+                wanted = with_metadata_field(wanted, field, first_ms)
         parents, requested = list(delta.header.parents), item.get("parents", ())
         replaced_count = max(0, len(parents) - len(requested) - bool(found.expires_at_ms))
         if found.expires_at_ms and parents[-1:] != [

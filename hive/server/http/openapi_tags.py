@@ -48,7 +48,7 @@ OPERATIONS_BY_TAG: Final = {
         "policy_withdraw",
     ),
     "reading": ("key_prefixes", "list", "recall", "search", "taxonomy"),
-    "versions": ("get", "history", "update"),
+    "versions": ("get", "get_many", "history", "update"),
     "writing": (
         "authored",
         "destination",

@@ -138,6 +138,7 @@ def _other_reads(write: Write) -> Iterator[tuple[str, dict[str, Any]]]:
         yield operation, by_id
     for operation in ("log", "authored", "remembered", "key_prefixes"):
         yield operation, namespace
+    yield "get_many", {**namespace, "keys": [write.key or "door"]}
     yield "bundle", {**namespace, "children": True}
     for operation in ("kg_query", "kg_timeline", "kg_contradictions"):
         yield operation, entity

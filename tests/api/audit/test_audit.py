@@ -71,6 +71,7 @@ def reads_of(served):
         "forget": ({"ids": [id], "dry_run": True}, id),
         "forget_matching": ({"contains": "otitis", "dry_run": True}, id),
         "get": ({"key": "ada", "namespace": SPACE}, id),
+        "get_many": ({"keys": ["ada"], "namespace": SPACE}, id),
         "history": ({"id": id}, id),
         "import_history": ({"namespace": SPACE}, None),
         "import_links": ({"namespace": SPACE}, link),

@@ -129,6 +129,7 @@ class History:
             yield "authored", {"namespace": namespace}
             yield "remembered", {"namespace": namespace}
             yield "get", {"namespace": namespace, "key": "a/x"}
+            yield "get_many", {"namespace": namespace, "keys": ["a/x", "b/x", "c/y"]}
         for entity in ("Ada", "crane", "ada"):
             yield "kg_query", {"entity": entity, "depth": 2}
             yield "kg_timeline", {"entity": entity}

@@ -9,6 +9,7 @@ import pytest
 from hive import ConfigError, DeltaTooLarge, NotFound, NotPermitted, StoreError, connect, initialise
 from hive.api.registry import operations
 from hive.errors import Conflict
+from hive.memory.deltas.metadata import METADATA_BYTES_MAX
 from hive.node.runtime.followers.indexer import Indexer
 
 NUMBERS = itertools.count()
@@ -53,6 +54,23 @@ def test_keys_are_exact_and_belong_to_one_namespace(hive, at):
         hive.remember("x", key="k" * 16_385, **at)
 
 
+def test_get_many_returns_what_get_does_for_the_keys_that_have_a_memory(hive, at):
+    hive.remember_many([{"text": "old", "key": key} for key in "abc"], **at)
+    hive.remember("new", key="a", **at)
+    hive.forget(key="b", **at)
+    found = hive.get_many(["c", "absent", "b", "a"], **at)["memories"]
+    assert [each["id"] for each in found] == [hive.get(key=key, **at)["id"] for key in "ca"]
+    assert [each["text"] for each in found] == ["old", "new"]
+    hive.agent_issue(name="outsider", capabilities=[{"prefix": "home/x", "actions": ["recall"]}])
+    assert hive.get_many(["a"], agent="outsider", **at)["memories"] == []
+
+
+def test_a_batch_reports_the_items_whose_keys_were_taken(hive, at):
+    items = [{"text": "tea", "key": key, "if_absent": True} for key in "abc"]
+    assert "kept" not in hive.call("remember_many", items=items[1:2], once=True, **at)
+    assert hive.call("remember_many", items=items, once=True, **at)["kept"] == [1]
+
+
 def test_an_upsert_replaces_every_field_whoever_wrote_it(hive, at):
     first = hive.remember("tea", key="drink", tags=["old"], **at)
     again = hive.remember("tea", key="drink", tags=["old"], **at)
@@ -65,6 +83,28 @@ def test_an_upsert_replaces_every_field_whoever_wrote_it(hive, at):
     page = hive.history(key="drink", count=2, **at)
     rest = hive.history(key="drink", cursor=page["cursor"], **at)
     assert texts(page) + texts(rest) == ["coffee", "[removed]", "tea"]
+
+
+def test_an_upsert_can_keep_the_first_creation_time(hive, at):
+    def put(text, **fields):
+        item = {"text": text, "key": "k", "first_created_field": "since", **fields}
+        return hive.call("remember_many", items=[item], **at)["ids"], hive.get(key="k", **at)
+
+    first_ms = 1_700_000_000_000
+    ids, first = put("tea", created_at_ms=first_ms)
+    assert first["metadata"] == {}
+    assert put("tea", created_at_ms=first_ms)[0] == ids
+    for text in ("coffee", "milk"):
+        ids, later = put(text, metadata={"a": 1})
+        assert later["metadata"] == {"a": 1, "since": first_ms}
+        assert later["created_at_ms"] > first_ms
+        assert put(text, metadata={"a": 1})[0] == ids
+    with pytest.raises(DeltaTooLarge):
+        put("juice", metadata={"a": "." * (METADATA_BYTES_MAX - 10)})
+    with pytest.raises(ConfigError, match="needs a key"):
+        put("juice", key=None)
+    hive.forget(key="k", **at)
+    assert put("water")[1]["metadata"] == {}
 
 
 def test_concurrent_upserts_and_compare_and_set_lose_nothing(hive, at):

@@ -97,6 +97,19 @@ def with_header(**changes):
     return alter
 
 
+def test_the_node_may_add_only_the_first_creation_time(mocked):
+    node, client = mocked
+    item = {"text": "v1", "key": "k", "first_created_field": "since"}
+    client.remember_many([item])
+    first_ms = client.get(key="k")["created_at_ms"]
+    client.remember_many([item | {"text": "v2"}])
+    assert client.get(key="k")["metadata"] == {"since": first_ms}
+    for change in ({"first_created_field": "other"}, {"metadata": {"added": 1}}):
+        node.substitute = {"items": [item | change]}
+        with pytest.raises(ProtocolViolation):
+            client.remember_many([item])
+
+
 def test_the_client_signs_every_kind_of_write_and_the_home_has_no_secret(served, agent):
     rows = served.rows
     with connect(served.url, token=agent.token, key=agent.key) as client:

@@ -394,6 +394,7 @@ AGENT_CALLS = {
     "update": _update,
     "wait_durable": lambda samples: {"ids": [samples.id]},
     "get": {"key": "sample", **HERE},
+    "get_many": {"keys": ["sample", "absent"], **HERE},
     "show": _on_sample(),
     "history": _on_sample(),
     "list": HERE | PAGE,
