@@ -122,6 +122,7 @@ class HiveMemoryService(BaseMemoryService):
         await to_thread.run_sync(stored.store, items, (rewound | textless) - items.keys())
 
     def _search(self, prefix: str, query: str) -> SearchMemoryResponse:
+        hits = self._items.recall(query, prefix, count=self._count)["hits"]
         entries = [
             MemoryEntry(
                 id=id_of(hit, prefix),
@@ -130,7 +131,7 @@ class HiveMemoryService(BaseMemoryService):
                 timestamp=hit["metadata"].get("timestamp"),
                 custom_metadata=hit["metadata"].get("custom", {}),
             )
-            for hit in self._items.whole(self._items.recall(query, prefix, count=self._count))
+            for hit in self._items.whole(hits)
         ]
         return SearchMemoryResponse(memories=entries)
 

@@ -69,21 +69,24 @@ class Writer:
         self._client, self._namespace, self._durability = client, namespace, durability
         self._unqueued: dict[str, Any] = {"queue": False}
 
-    def write(self, items: Sequence[Item], erased: Sequence[str] = (), *, once: bool) -> None:
+    def write(self, items: Sequence[Item], erased: Sequence[str] = (), *, once: bool) -> list[str]:
         """Stores the items, then forgets the ids in `erased`, which cannot be taken back.
 
         A step that is pending does not stop the others; its error is raised at the end.
+        Returns the keys whose memories `if_absent` has left in place.
         """
         steps = [partial(self._store, each, once) for each in requests_of(items)]
         if erased:
             steps.append(partial(self._erase, erased))
         is_repeatable = once or not _has_condition(items)
         pending: list[HiveError] = []
+        kept: list[str] = []
         has_queued = False
         for step in steps:
             try:
                 done = _run(step, attempt_count=2 if is_repeatable and steps[1:] else 1)
                 has_queued |= done.get("queued", False)
+                kept += done.get("kept_keys", ())
             except HiveError as error:
                 if has_queued:  # the change feed does not show these, so they are not taken back
                     error.args = (f"{error}; part of the batch is in the outbox, so repeat it",)
@@ -97,6 +100,7 @@ class Writer:
                 pending[0].hint += f" Also: {later}."
         if pending:
             raise pending[0]
+        return kept
 
     def wait(self, written: Sequence[Item]) -> None:
         """Waits for the durability class, for operations that do not take one."""
@@ -191,7 +195,7 @@ class Writer:
         done = self._client.call("remember_many", items=items, **options)
         for text in done.get("warnings", ()):
             warnings.warn(text, stacklevel=2)
-        return done
+        return done | {"kept_keys": [items[at]["key"] for at in done.get("kept", ())]}
 
     def _erase(self, ids: Sequence[str]) -> dict[str, Any]:
         done = self.forget("forget", ids=ids)
@@ -212,4 +216,6 @@ def _has_condition(items: Sequence[Item]) -> bool:
 
 def _is_version_of(item: Item, memory: Memory) -> bool:
     metadata = json.loads(to_json("remember_many", item.get("metadata", {})))
-    return (memory["text"], memory["metadata"]) == (item["text"], metadata)
+    stored = dict(memory["metadata"])
+    stored.pop(item.get("first_created_field", ""), None)  # the node adds it
+    return (memory["text"], stored) == (item["text"], metadata)

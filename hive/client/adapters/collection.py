@@ -14,7 +14,8 @@ from contextlib import nullcontext, suppress
 from functools import cached_property
 from typing import Any, Final
 
-from hive.api.calls.results import Capabilities, Memory
+from hive.api.calls.arguments import KEY_COUNT_MAX
+from hive.api.calls.results import Capabilities, Memory, Recollection
 from hive.batches import batched
 from hive.client.adapters.batches import CHECK_LOCALLY, Item, Writer, requests_of
 from hive.client.client import Client
@@ -30,8 +31,6 @@ QUERY_BYTES_MAX: Final = TEXT_BYTES_MAX // 3
 PREFIX_COUNT_MAX: Final = 1_000
 CHECKED_COUNT_MAX: Final = 256
 """The entries in one call of `import_erased`."""
-SINGLE_READ_COUNT_MAX: Final = 8
-"""Up to this many items are read one by one. For more, a listing is faster."""
 
 
 class Collection:
@@ -78,24 +77,29 @@ class Collection:
 
     def put(
         self, items: Iterable[Item], *, once: bool = False, deleted: Sequence[str] = ()
-    ) -> None:
+    ) -> Sequence[str]:
         """Stores items of `remember_many` in order and forgets the keys in `deleted`, or neither.
 
         Each item has a `key`. With `head_length`, only that many characters of it are searched.
+        Returns the keys whose memories `if_absent` has left in place.
         """
-        parts, heads = list[Item](), list[Item]()
+        parts: list[Item] = []
+        heads: list[Item] = []
+        kept: list[str] = []
         for item in items:
             *further, head = self._split(item)
             # The node would skip only the head, and the parts would bring back a deleted text.
-            if not (further and once and item.get("if_absent") and self.get(item["key"])):
+            if further and once and item.get("if_absent") and self.get(item["key"]):
+                kept.append(item["key"])
+            else:
                 parts += further
                 heads.append(head)
         if len(deleted) == 1 and not heads:
             self.forget(deleted[0])
-            return
+            return kept
         erased = self.forgettable_ids(deleted)
         with self._writer.undoing(heads) if len(heads) + bool(erased) > 1 else nullcontext():
-            self._writer.write([*parts, *heads], erased, once=once)
+            return kept + self._writer.write([*parts, *heads], erased, once=once)
 
     def marker(self, key: str) -> dict[str, Any]:
         """An empty item that `list` leaves out, and that `forget_all` erases with `key`."""
@@ -122,6 +126,14 @@ class Collection:
             return self._client.get(key=key, namespace=self.namespace)
         except NotFound:
             return None
+
+    def get_many(self, keys: Sequence[str]) -> dict[str, Memory]:
+        """The items that exist, by key."""
+        return {
+            memory["key"]: memory
+            for some in batched(keys, KEY_COUNT_MAX)
+            for memory in self._client.get_many(keys=some, namespace=self.namespace)["memories"]
+        }
 
     def text_of(self, memory: Memory) -> str:
         """The whole text; raises `NotFound` if a part is erased or has not arrived yet."""
@@ -153,10 +165,10 @@ class Collection:
                 return
             count, last = PREFIX_COUNT_MAX, page[-1]
 
-    def recall(self, query: str, key_prefix: str, **options: Any) -> Sequence[Any]:
+    def recall(self, query: str, key_prefix: str, **options: Any) -> Recollection:
         """The best matches for the start of a query. Equal texts stay separate hits."""
         options |= {"key_prefix": key_prefix, "fold": False, **self._own}
-        return self._client.recall(shortened(query, QUERY_BYTES_MAX), **options)["hits"]
+        return self._client.recall(shortened(query, QUERY_BYTES_MAX), **options)
 
     def forgettable_ids(self, keys: Sequence[str]) -> Sequence[str]:
         """What forgetting these keys would erase; raises `NotPermitted`."""

@@ -7,7 +7,6 @@ on another node wins over such a refresh; a search can show that 2 s later than 
 
 from __future__ import annotations
 
-import hashlib
 import json
 import math
 import threading
@@ -18,8 +17,8 @@ from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from copy import deepcopy
 from datetime import UTC, datetime
+from functools import cache
 from itertools import chain, groupby, islice
-from os.path import commonprefix
 from typing import Any, Final
 
 import anyio.to_thread
@@ -39,24 +38,21 @@ from langgraph.store.base import (
     validate_op_namespace,
 )
 
-from hive.api.calls.results import Memory
-from hive.batches import batched
+from hive.api.calls.results import Memory, Recollection
 from hive.client.adapters.batches import is_pending
-from hive.client.adapters.collection import (
-    SINGLE_READ_COUNT_MAX,
-    TEXT_BYTES_MAX,
-    Collection,
-    ScopeId,
-    shortened,
-)
+from hive.client.adapters.collection import TEXT_BYTES_MAX, Collection, ScopeId, shortened
 from hive.client.adapters.json_values import stored_form, to_json, value_of
 from hive.client.adapters.value_filter import ValueFilter
 from hive.client.client import PAGE_COUNT, Client
 from hive.errors import HiveError, Refused, ResourceError, StateError
+from hive.node.clocks import entropy
 from hive.node.clocks import read as read_clock
 
-RANKED_COUNTS: Final = (10, 30, 100, 300, 1_000)
-"""A search ranks this many items in turn, until its page is full."""
+RANKED_COUNT_MAX: Final = 1_000
+FIRST_PUT_FIELD: Final = "first_put_at_ms"
+"""The metadata in which the node keeps the `created_at` of an overwritten item."""
+FETCHED_OFFSET_MAX: Final = 20
+"""Fetching this many items to skip them costs less than the request that narrows a filter."""
 MERGED_COUNT_MIN: Final = 64
 """Fewer concurrent calls run in parallel threads, and more are merged."""
 SCORE_SCALE: Final = 10**6
@@ -120,8 +116,7 @@ class HiveStore(BaseStore):
         puts = {_key(op.namespace, op.key): op for op in ops if isinstance(op, PutOp)}
         # An item with a TTL of 0 expires at once.
         kept = {key: op for key, op in puts.items() if op.value is not None and op.ttl != 0}
-        current = self._current(list(kept))
-        stored = [self._memory(key, op, current.get(key)) for key, op in kept.items()]
+        stored = [self._memory(key, op) for key, op in kept.items()]
         self._refresh([each for each in touched if each["key"] not in puts])
         self._items.put(stored, deleted=[key for key in puts if key not in kept])
         return results
@@ -187,7 +182,7 @@ class HiveStore(BaseStore):
         prefix = _key_prefix(op.namespace_prefix)
         wanted = ValueFilter(self._items, prefix, op.filter)
         if not op.query:
-            if op.offset:  # the node can skip items only by an exact filter
+            if op.offset > FETCHED_OFFSET_MAX:  # the node can skip items only by an exact filter
                 wanted.narrow()
             skipped = op.offset if wanted.is_exact else 0
             count = min(op.offset - skipped + op.limit, PAGE_COUNT)
@@ -195,7 +190,7 @@ class HiveStore(BaseStore):
             rest = islice(wanted.passing(listed), op.offset - skipped, None)
             return [SearchItem(**_fields_of(each)) for each in self._load(rest, op.limit, touched)]
         scores: dict[str, float] = {}
-        hits = self._ranked(op.query, prefix, wanted, scores)
+        hits = self._ranked(op, prefix, wanted, scores)
         count = min(2 * (op.offset + op.limit) + 16, PAGE_COUNT)
         listed = self._items.list(prefix, where=wanted.where, count=count)
         others = _indexed_first(memory for memory in listed if memory["key"] not in scores)
@@ -210,34 +205,31 @@ class HiveStore(BaseStore):
         ]
 
     def _ranked(
-        self, query: str, prefix: str, wanted: ValueFilter, scores: dict[str, float]
+        self, op: SearchOp, prefix: str, wanted: ValueFilter, scores: dict[str, float]
     ) -> Iterator[Memory]:
         """The hits of a query, whose scores it adds to `scores`.
 
-        Among many items a recall is approximate, so a longer one may order its hits differently.
-        Every page therefore repeats the same recalls, and takes from each only the new hits.
+        One recall up to the end of the page usually starts with the hits of the earlier pages.
+        Where it may not, every page repeats the same recalls, of one, two, four pages and so on,
+        and takes from each only the new hits.
         """
-        for count in RANKED_COUNTS:
-            hits = self._items.recall(query, prefix, where=wanted.where, count=count)
+
+        @cache
+        def recall(count: int) -> Recollection:
+            return self._items.recall(op.query, prefix, where=wanted.where, count=count)
+
+        count = min(op.offset + op.limit, RANKED_COUNT_MAX)
+        if not _extends_shorter_recalls(recall(count)):
+            count = min(op.limit, RANKED_COUNT_MAX)
+        while True:
+            hits = recall(count)["hits"]
             for hit in hits:
                 if hit["key"] not in scores:
                     scores[hit["key"]] = math.tanh(hit["score"] / SCORE_SCALE)
                     yield hit
-            if len(hits) < count:
+            if len(hits) < count or count == RANKED_COUNT_MAX:
                 return
-
-    def _current(self, keys: Sequence[str]) -> dict[str, Memory]:
-        """The stored items among these. A listing finds many at once, by their `key_digest`."""
-        found: dict[str, Memory] = {}
-        if len(keys) > SINGLE_READ_COUNT_MAX:
-            prefix = commonprefix(keys)  # noqa: RUF071 (keys are no paths)
-            for some in batched(keys, PAGE_COUNT):
-                where = {"key_digest": {"$in": list(map(_key_digest, some))}}
-                found |= {each["key"]: each for each in self._items.list(prefix, where=where)}
-            if not next(self._items.list(prefix, where={"key_digest": None}, count=1), None):
-                return found
-        others = (self._items.get(key) for key in keys if key not in found)
-        return found | {each["key"]: each for each in others if each}
+            count = min(2 * count, RANKED_COUNT_MAX)
 
     def _load(self, memories: Iterable[Memory], count: int, touched: list[Memory]) -> list[Memory]:
         """The first `count` whole items. The last is refreshed first, which keeps their order."""
@@ -289,19 +281,16 @@ class HiveStore(BaseStore):
         found = (x[: op.max_depth] for x in used if all(_matches(each, x) for each in conditions))
         return [labels for labels, _ in islice(groupby(found), op.offset, stop)]
 
-    def _memory(self, key: str, op: PutOp, current: Memory | None) -> dict[str, Any]:
-        """The item for a put. `current` is what it overwrites."""
+    def _memory(self, key: str, op: PutOp) -> dict[str, Any]:
         encoded = to_json(op.value or {})
         value = json.loads(encoded)
         paths = self._fields if op.index is None else op.index
         lines = [text for path in paths or () for text in get_text_at_path(value, path)]
         text = shortened("\n".join(_lines(value) if paths is None else lines), TEXT_BYTES_MAX)
         memory = stored_form(encoded, text, paths or ())
-        memory["metadata"]["key_digest"] = _key_digest(key)
-        if current:
-            memory["metadata"]["first_put_at_ms"] = _first_put_at_ms(current)
-            # The node would skip an equal put, which must move `updated_at` too.
-            memory["metadata"]["overwrites"] = current["id"][:16]
+        # The node would skip an equal put, which must move `updated_at` too.
+        memory["metadata"]["put_id"] = entropy(8).hex()
+        memory["first_created_field"] = FIRST_PUT_FIELD
         return memory | {"key": key, "indexed": bool(text.strip()), "ttl_s": op.ttl and op.ttl * 60}
 
 
@@ -314,6 +303,11 @@ def _fields_of(memory: Memory) -> dict[str, Any]:
         "created_at": datetime.fromtimestamp(_first_put_at_ms(memory) / 1_000, UTC),
         "updated_at": datetime.fromtimestamp(_put_at_ms(memory) / 1_000, UTC),
     }
+
+
+def _extends_shorter_recalls(found: Recollection) -> bool:
+    """An approximate recall has its own order at each count, and ended hits go last at each."""
+    return found["exact"] and all(hit.get("state") == "current" for hit in found["hits"])
 
 
 def _is_due(memory: Memory) -> bool:
@@ -336,7 +330,7 @@ def _ttl_ms(memory: Memory) -> int:
 
 
 def _first_put_at_ms(memory: Memory) -> int:
-    return int(memory["metadata"].get("first_put_at_ms", memory["created_at_ms"]))
+    return int(memory["metadata"].get(FIRST_PUT_FIELD, memory["created_at_ms"]))
 
 
 def _put_at_ms(memory: Memory) -> int:
@@ -363,10 +357,6 @@ def _key_prefix(labels: Sequence[str]) -> str:
 
 def _key(labels: Sequence[str], key: str) -> str:
     return f"{'.'.join(labels)}..{key}"
-
-
-def _key_digest(key: str) -> str:
-    return hashlib.sha256(key.encode(errors="replace")).hexdigest()[:16]
 
 
 def _address(key: str) -> tuple[tuple[str, ...], str]:

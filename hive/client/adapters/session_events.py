@@ -16,14 +16,14 @@ from __future__ import annotations
 import hashlib
 import json
 import warnings
-from collections.abc import Mapping, Set
+from collections.abc import Iterable, Mapping, Sequence, Set
 from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final
 
 from hive.api.calls.results import Memory
 from hive.client.adapters.batches import Item
-from hive.client.adapters.collection import SINGLE_READ_COUNT_MAX, Collection, well_formed
+from hive.client.adapters.collection import Collection, well_formed
 from hive.errors import Conflict, NotFound
 from hive.memory.parts import item_word
 
@@ -41,7 +41,9 @@ class SessionEvents:
 
     def store(self, events: Mapping[str, Item], removed: Set[str]) -> None:
         """Adds or edits the events, which are items by id, and erases the ids in `removed`."""
-        stored = self._stored({*events, *removed})
+        ids = [*events, *removed]
+        holders = self._items.get_many([key for id in ids for key in self._keys(id)])
+        stored = self._own_among(holders, ids)
         for id in removed:
             if id in stored:
                 self._items.forget(stored[id]["key"])
@@ -54,20 +56,16 @@ class SessionEvents:
         for id, item in changed.items():
             if id in stored:
                 self._edit(id, stored[id], item)
-        self._add({id: item for id, item in changed.items() if id not in stored})
+        self._add({id: item for id, item in changed.items() if id not in stored}, holders)
 
-    def _stored(self, ids: Set[str]) -> dict[str, Memory]:
-        """At least those of these events that are stored for this session, by id."""
-        if len(ids) > SINGLE_READ_COUNT_MAX:
-            listed = self._items.list(self._prefix, where={"session_id": self._session_id})
-            return {id_of(each, self._prefix): each for each in listed if self._is_own(each)}
-        found = {}
-        for id in ids:
-            for memory in map(self._items.get, (self._prefix + id, self._second_key(id))):
-                if memory and self._is_own(memory):
-                    found[id] = memory
-                    break
-        return found
+    def _own_among(self, holders: Mapping[str, Memory], ids: Iterable[str]) -> dict[str, Memory]:
+        """Those of these events that are stored for this session, by id."""
+        return {
+            id: holders[key]
+            for id in ids
+            for key in reversed(self._keys(id))  # the first key wins
+            if key in holders and self._is_own(holders[key])
+        }
 
     def _is_own(self, memory: Memory) -> bool:
         session_id = memory["metadata"].get("session_id") or None
@@ -92,7 +90,7 @@ class SessionEvents:
 
     def _searched_text(self, id: str, item: Item) -> str:
         """All that a subject erasure can find in an event, and the words that stand for it."""
-        words = (item_word(key, item["text"]) for key in (self._prefix + id, self._second_key(id)))
+        words = (item_word(key, item["text"]) for key in self._keys(id))
         metadata = json.dumps(list(item["metadata"].values()), ensure_ascii=False, default=str)
         return well_formed("\0".join((item["text"], metadata, self._prefix, id, *words)))
 
@@ -103,25 +101,29 @@ class SessionEvents:
         with suppress(Conflict):  # it was deleted or edited meanwhile
             self._items.put([edited | {"if_version": memory["id"]}])
 
-    def _add(self, events: Mapping[str, Item]) -> None:
-        """It writes before it looks, so that two sessions that race for a key both notice."""
-        if not events:
-            return
-        self._put_absent({id: self._prefix + id for id in events}, events)
-        stored = self._stored(events.keys())
-        holders = {id: self._items.get(self._prefix + id) for id in events if id not in stored}
-        # A listing may lack an event of this session that still waits in the outbox.
-        taken = [id for id, x in holders.items() if x and _is_event(x) and not self._is_own(x)]
-        if taken:
-            self._put_absent({id: self._second_key(id) for id in taken}, events)
+    def _add(self, events: Mapping[str, Item], holders: Mapping[str, Memory]) -> None:
+        """`holders` is what the keys held before. Another session may have taken one since."""
+        first_keys = {id: self._prefix + id for id in events}
+        free = {id: key for id, key in first_keys.items() if key not in holders}
+        holders = {**holders, **self._items.get_many(self._put_absent(free, events))}
+        taken = [
+            id
+            for id, key in first_keys.items()
+            if key in holders and _is_event(holders[key]) and not self._is_own(holders[key])
+        ]
+        self._put_absent({id: self._second_key(id) for id in taken}, events)
 
-    def _put_absent(self, keys: Mapping[str, str], events: Mapping[str, Item]) -> None:
+    def _put_absent(self, keys: Mapping[str, str], events: Mapping[str, Item]) -> Sequence[str]:
+        """Returns the keys that were not free."""
         items = (self._under(key, id, events[id]) | {"if_absent": True} for id, key in keys.items())
-        self._items.put(items, once=True)
+        return self._items.put(items, once=True)
 
     def _under(self, key: str, id: str, item: Item) -> dict[str, Any]:
         metadata = {**item["metadata"], "event_id": id, "event_digest": text_digest(item["text"])}
         return {**item, "key": key, "metadata": metadata}
+
+    def _keys(self, id: str) -> tuple[str, str]:
+        return self._prefix + id, self._second_key(id)
 
     def _second_key(self, id: str) -> str:
         return f"{self._prefix}{id}{SESSION_MARK}{self._session_id or ''}"

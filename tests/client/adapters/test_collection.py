@@ -78,6 +78,20 @@ def test_an_invalid_item_in_a_later_request_takes_the_batch_back(items, small_re
     assert texts(items) == dict.fromkeys("abc", "new")
 
 
+def test_an_overwrite_that_kept_the_first_date_is_taken_back(items, small_requests):
+    items.put(batch("ab", "old"))
+    overwrites = batch(["a", "b", "c" * 20_000], "new")
+    with pytest.raises(DeltaTooLarge):
+        items.put(each | {"first_created_field": "since"} for each in overwrites)
+    assert texts(items) == dict.fromkeys("ab", "old")
+
+
+def test_a_put_returns_the_keys_that_were_taken(items, small_requests):
+    items.put(batch("bdz", "old"))
+    added = [*batch("abcd", "new"), *batch("z", "." * 70_000)]
+    assert sorted(items.put((x | {"if_absent": True} for x in added), once=True)) == list("bdz")
+
+
 @pytest.mark.integration
 def test_a_quota_that_stops_a_request_midway_takes_it_back(items):
     items.put(batch("0", "old"))

@@ -40,6 +40,28 @@ class User:
         return sorted(memory["text"][:40] for memory in self.items.list())
 
 
+def test_an_event_whose_key_is_taken_after_the_read_gets_its_second_key(hive, monkeypatch):
+    user = User(hive, "home/race")
+    rival = User(hive, "home/race")
+    check = user.items.subjects_erased_ms
+
+    def overtaken(texts):
+        rival.add("first", {"1": "the rival's"})
+        return check(texts)
+
+    monkeypatch.setattr(user.items, "subjects_erased_ms", overtaken)
+    user.add("second", {"1": "its own", "2": "another"})
+    assert user.texts() == ["another", "its own", "the rival's"]
+
+
+def test_a_long_session_is_stored_once(hive):
+    user = User(hive, "home/long")
+    events = {f"{number}": f"event {number}" for number in range(200)}
+    user.add("first", events)
+    user.add("first", events | {"199": "edited"})
+    assert user.texts() == sorted((events | {"199": "edited"}).values())
+
+
 def test_events_that_had_the_term_within_a_word_stay_out(hive):
     user = User(hive, "home/within")
     first = {"1": "Dora Vogels Hund", "2": "hum " * 20_000 + "Dora Vogels Katze", "3": "kept"}

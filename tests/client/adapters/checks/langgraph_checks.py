@@ -87,6 +87,33 @@ def check_that_pages_of_ties_have_each_item_once(store):
             for at in range(0, 130, limit)
         )
         assert sorted(int(item.key) for page in pages for item in page) == list(range(120))
+    every = {"text": {"$ne": ""}}
+    pages = (store.search((), filter=every, limit=15, offset=at) for at in range(0, 130, 15))
+    assert sorted(int(item.key) for page in pages for item in page) == list(range(120))
+
+
+def check_that_pages_of_approximate_recalls_have_each_item_once(hive, store):
+    """The store has the 120 items of the check for ties."""
+    send = hive.call
+
+    def approximate(verb, /, **arguments):
+        if verb != "recall":
+            return send(verb, **arguments)
+        count = arguments["count"]
+        found = send(verb, **arguments | {"count": count + 5})
+        Random(count).shuffle(found["hits"])
+        return found | {"hits": found["hits"][:count], "exact": False}
+
+    with patch.object(hive, "call", approximate):
+        pages = [store.search((), query="refunded", limit=25, offset=x) for x in range(0, 125, 25)]
+    assert sorted(int(item.key) for page in pages for item in page) == list(range(120))
+
+
+def check_that_a_put_and_a_query_take_one_request(hive, store):
+    with patch.object(hive, "call", wraps=hive.call) as call:
+        store.put(("o",), "0", {"text": "Order 0 was refunded"})
+        store.search((), query="refunded", limit=50)
+    assert [each.args[0] for each in call.call_args_list] == ["remember_many", "recall"]
 
 
 def check_that_filters_see_large_members(store):
@@ -108,7 +135,7 @@ def check_that_filters_see_large_members(store):
 
 
 def check_that_puts_keep_created_at_and_move_updated_at(store):
-    for count in (1, 20):  # a large batch looks its items up in another way
+    for count in (1, 20):
         seen = []
         for value in ({"n": 1}, {"n": 1}, {"n": 2}, {"n": "x" * 40_000}, {"n": 1}):
             store.batch(
@@ -135,7 +162,10 @@ def check_what_the_sqlite_store_accepts(store):
 
 
 with connect(sys.argv[1], token=os.environ.get("HIVE_TOKEN")) as hive:
-    check_that_pages_of_ties_have_each_item_once(HiveStore(hive, "home/ties"))
+    ties = HiveStore(hive, "home/ties")
+    check_that_pages_of_ties_have_each_item_once(ties)
+    check_that_pages_of_approximate_recalls_have_each_item_once(hive, ties)
+    check_that_a_put_and_a_query_take_one_request(hive, ties)
     check_that_filters_see_large_members(HiveStore(hive, "home/filters"))
     check_that_puts_keep_created_at_and_move_updated_at(HiveStore(hive, "home/times"))
     check_what_the_sqlite_store_accepts(HiveStore(hive, "home/values"))
