@@ -35,8 +35,8 @@ _REPORTS: Final = frozenset(
     {
         *("aggregate", "claim_list", "policy_action"),
         *("audit_export", "audit_log", "audit_reads", "backup", "bundle", "originals_bundle"),
-        *("cut_off_list", "dashboard_entries", "dashboard_search", "outbox_list"),
-        *("subject_export", "subject_find", "subject_requests"),
+        *("cut_off_list", "dashboard_entries", "dashboard_namespaces", "dashboard_search"),
+        *("outbox_list", "subject_export", "subject_find", "subject_requests"),
     }
 )
 """Besides reads, the operations whose answer is stored data."""

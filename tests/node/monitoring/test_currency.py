@@ -24,6 +24,7 @@ def test_every_answer_of_a_node_that_a_full_disk_has_cut_off_says_so(in_world):
             **{key: {} for key in ("list", "log", "context", "changes", "taxonomy", "kg_links")},
             **{key: {"namespace": SHARED} for key in ("bundle", "key_prefixes", "authored")},
             "subject_export": {"term": "Dora"},
+            "dashboard_namespaces": {},
         }
 
         async def warned(cause):

@@ -16,6 +16,7 @@ from playwright.sync_api import expect, sync_playwright
 
 from hive import Refused
 from hive.node import clocks
+from hive.server.dashboard.tokens import COUNT_MAX as TOKEN_COUNT_MAX
 from hive.testbed.federation import Federation
 from hive.testbed.loopback import free_addresses
 from tests.server.dashboard.dashboard_data import GRANT, LINKS, MARKUP, PLANT, populate
@@ -150,9 +151,10 @@ def poll_until(page, locator, pattern):
 
 
 def everything_in(page):
-    """The document, the diagram's data and what the browser has stored."""
+    """The document, its address and fields, the diagram's data and what the browser has stored."""
     return page.content() + page.evaluate(
         """JSON.stringify([
+          location.href, [...document.querySelectorAll('input')].map((each) => each.value),
           document.querySelector('.canvas')?._cyreg.cy.elements().jsons(),
           {...localStorage}, {...sessionStorage}, history.state,
         ])"""
@@ -293,7 +295,7 @@ def test_markup_stays_text(page):
     check("aside")
     visit(page, "graph?prefix=acme/markup")
     page.get_by_role("link", name='"] #&').click()
-    expect(page.get_by_label("Entity")).to_have_value('"] #&')
+    expect(page.locator(".centre")).to_contain_text('"] #&')
     page.get_by_role("button", name=MARKUP).click()
     check("aside")
     for namespace in ("commons/eu", "acme/reviewed"):  # a vote's comment, and a pending write
@@ -451,6 +453,39 @@ def test_no_open_view_keeps_erased_text(page, federation, write):
     check_erased("Wystan")
 
 
+def test_a_followed_entity_leaves_no_name_in_the_browser(page, federation, write):
+    acme, bell, _ = federation.writers
+    shared = {"namespace": "commons/pilots"}
+    write(acme, "link", subject="Tugboat", relation="steered_by", object="Marisol", **shared)
+    write(acme, "link", subject="Marisol", relation="lives_in", object="Brest", **shared)
+    visit(page, "search?prefix=commons/pilots&q=Tugboat")
+    navigate(page, row(page, "steered_by").get_by_role("link", name="Marisol").click)
+    page.get_by_label("Depth").fill("1")
+    for action in (lambda: page.keyboard.press("Enter"), page.reload):
+        navigate(page, action)
+        expect(page.locator(".centre")).to_contain_text("Marisol")
+        expect(page.locator("tbody tr")).to_have_count(2)
+    suggested = open_tab(page, "graph?prefix=commons/pilots&entity=MARISOL")
+    navigate(suggested, suggested.get_by_role("button", name="Marisol").click)
+    expect(row(suggested, "lives_in")).to_have_count(1)
+
+    acme.call("subject_erase", term="Marisol")
+    poll(page, ERASURE_DEADLINE_MS)
+    for each in (page, suggested):
+        expect(each.locator("main")).to_contain_text("The link that led here was erased")
+        assert "Marisol" not in everything_in(each)
+
+    # The table shows the canonical name, which also finds the other organisation's links.
+    write(bell, "entity_register", name="Osprey", aliases=["Osprey Ltd"], **shared)
+    write(bell, "link", subject="Ferry", relation="built_by", object="Osprey Ltd", **shared)
+    write(acme, "link", subject="Osprey", relation="based_in", object="Cork", **shared)
+    page.get_by_label("Entity").fill("Ferry")
+    navigate(page, page.get_by_role("button", name="Show").click)
+    navigate(page, row(page, "built_by").get_by_role("link", name="Osprey").click)
+    expect(row(page, "based_in")).to_have_count(1)
+    assert "Osprey" not in page.url
+
+
 def test_text_goes_if_the_node_does_not_confirm_it_and_returns_when_it_does(page):
     visit(page, f"search?prefix={PLANT}")
     held = []
@@ -477,6 +512,45 @@ def test_an_idle_view_adds_nothing_to_the_read_log(page, federation):
         if is_unchanged := reads() == before:
             break
     assert is_unchanged
+
+
+def test_an_open_read_log_shows_a_new_read(page, federation):
+    acme = federation["acme-1"]
+
+    def is_logged(member):
+        reads = member.call("audit_log", prefix="acme/records")["reads"]
+        return any(read["operation"] == "recall" for read in reads)
+
+    visit(page, "reads?prefix=acme/records")
+    expect(row(page, "recall")).to_have_count(0)
+    acme.call("recall", text="script alert", prefix="acme/records")
+    federation.wait(is_logged, [acme], "to log the read", 120)
+    poll(page)
+    expect(row(page, "recall")).to_have_count(1)
+
+
+def test_a_reload_unfolds_only_the_policy_that_was_unfolded(page):
+    visit(page, "governance")
+    row(page, "acme/healthcare").get_by_text("Policy file").click()
+    navigate(page, page.reload)
+    expect(page.locator("details[open]")).to_have_text([re.compile("acme/healthcare")])
+
+
+def test_health_follows_a_node_that_begins_to_refuse_writes(page):
+    refused = []
+
+    def answer(route):
+        writes = {"accepted_in": ["acme"], "refused": refused}
+        route.fulfill(json={**route.fetch().json(), "writes": writes})
+
+    # A real node refuses them 40 s after it has lost its peers.
+    page.route("**/api/dashboard_summary", answer)
+    visit(page, "health")
+    expect(page.locator(".notice", has_text="writes are refused")).to_have_count(0)
+    refused.append({"namespace": "commons", "reason": "not_fresh", "detail": ""})
+    poll(page)
+    expect_notice(page, "writes are refused in commons")
+    expect(page.locator(".stats")).not_to_contain_text("accepted")
 
 
 def test_an_open_action_follows_its_decision(page, federation):
@@ -525,9 +599,31 @@ def test_every_view_shows_a_links_start_disputes_and_replaced_versions(page, fed
     expect(page.locator("aside")).to_contain_text("invalidated: It was flooded")
 
 
-def test_search_says_that_links_were_left_out(page):
-    visit(page, "search?prefix=acme/bulk&q=hub")
+def test_a_memory_that_is_not_yet_true_shows_its_start(page, federation):
+    fields = {"text": "The mast is blue.", "namespace": "acme/masts", "valid_from_ms": "2131-01-01"}
+    id = federation["acme-1"].call("remember", **fields)["id"]
+    for route in ("search?prefix=acme/masts", f"lineage?id={id}"):
+        visit(page, route)
+        expect(page.locator(".entry").last).to_contain_text("upcoming: true from 2131-01-01")
+
+
+def test_search_says_that_links_were_left_out_and_leads_to_them(page):
+    visit(page, "search?prefix=acme/bulk&q=what has hub")
     expect_notice(page, "Related links were left out")
+    navigate(page, page.get_by_role("button", name="more").click)
+    expect(page.locator(".centre")).to_contain_text("“has” links around “hub”")
+    assert "hub" not in page.url
+
+
+def test_one_organisations_links_do_not_hide_anothers(page, federation, write):
+    acme, bell, _ = federation.writers
+    shared = {"namespace": "commons/crowd"}
+    links = [{"subject": "Silo", "relation": "holds", "object": f"lot {n}"} for n in range(200)]
+    acme.call("link_many", links=links, **shared)
+    last = write(acme, "link", subject="Silo", relation="holds", object="rye", **shared)
+    write(bell, "link", subject="Silo", relation="is", object="unsafe", parents=[last], **shared)
+    visit(page, "graph?prefix=commons/crowd&entity=Silo")
+    expect(page.locator("section", has_text="Also from other")).to_contain_text("unsafe")
 
 
 def test_every_view_shows_the_nodes_warnings(page, decision):
@@ -659,6 +755,21 @@ def test_long_words_and_hebrew_fit_every_view_wide_and_narrow(page, federation):
     assert len(set(page.evaluate(f"{CYTOSCAPE}.nodes().map((node) => node.data('label'))"))) == 3
 
 
+def test_wide_letters_fit_their_box_and_a_long_namespace_keeps_its_indent(page, federation):
+    namespace = "acme/" + "w" * 60
+    id = federation["acme-1"].call("remember", text="水泵在早晨漏水" * 12, namespace=namespace)[
+        "id"
+    ]
+    federation["acme-1"].call("remember", text="W" * 90, parents=[id], namespace=namespace)
+    visit(page, f"lineage?id={id}")
+    excess = "(node) => node.boundingBox().w - node.boundingBox({includeLabels: false}).w"
+    assert page.evaluate(f"{CYTOSCAPE}.nodes().map({excess})") == [0, 0]
+
+    visit(page, "namespaces?prefix=acme")
+    long, short = (row(page, name).get_by_role("link").first for name in (namespace, "acme/eu"))
+    assert long.bounding_box()["x"] == short.bounding_box()["x"]
+
+
 def test_lineage_follows_the_field_that_was_typed_last(page, decision):
     visit(page, "agents?name=maintenance")
     navigate(page, page.get_by_role("link", name="maintenance").click)
@@ -738,6 +849,19 @@ def test_a_closed_dashboard_says_so_and_its_old_link_signs_out_no_tab(page, fede
     expect(row(page, "bell-1")).to_have_count(1)
     expect(page.get_by_role("alert")).to_have_count(0)
     expect(dead.locator("article")).to_have_count(0)
+
+
+def test_a_link_that_ends_first_signs_out_no_tab_with_a_valid_one(tab, federation, decision):
+    acme = federation["acme-1"]
+    older, newer = (acme.call("dashboard_open")["url"] for _ in range(2))
+    tab.goto(newer)
+    settle(tab)
+    open_tab(tab, older).close()
+    for _ in range(TOKEN_COUNT_MAX - 1):  # this revokes the older token, without a wait
+        acme.call("dashboard_open")
+    visit(tab, "peers")
+    expect(tab.get_by_role("alert")).to_have_count(0)
+    expect(row(tab, "bell-1")).to_have_count(1)
 
 
 def test_a_stopped_node_is_shown_as_stopped(page, federation):

@@ -1,9 +1,15 @@
-// Calls to the node. The token is in localStorage: a cookie would reach every port of 127.0.0.1.
+// Calls to the node. Tokens are in localStorage: a cookie would reach every port of 127.0.0.1.
 
 const KEY = "hive-dashboard-token";
+const TOKEN_COUNT_MAX = 8;
 const REOPEN = "Run `hive dashboard` and open its link. This tab then continues where it was.";
 
 const closed = (message) => Object.assign(new Error(message), { hint: REOPEN, isClosed: true });
+
+/** All tabs share the tokens, newest first. An older one can outlive a newer one. */
+const storedTokens = () => (localStorage.getItem(KEY) ?? "").split(" ").filter(Boolean);
+const tokensBesides = (token) => storedTokens().filter((each) => each !== token);
+const storeTokens = (tokens) => localStorage.setItem(KEY, tokens.slice(0, TOKEN_COUNT_MAX).join(" "));
 
 async function post(path, secret, args, signal) {
   let response;
@@ -26,24 +32,26 @@ async function post(path, secret, args, signal) {
 }
 
 export async function call(name, args = {}, signal) {
-  const token = localStorage.getItem(KEY);
+  const [token] = storedTokens();
   try {
     return await post(`api/${name}`, token ?? "", args, signal);
   } catch (error) {
     if (error.status !== 401) throw error;
+    const others = tokensBesides(token);
+    if (others.length) {
+      storeTokens(others);
+      return call(name, args, signal);
+    }
     throw closed(token ? "The dashboard was closed, or its link has expired." : error.message);
   }
 }
 
-/**
- * Takes a token or a single-use code out of the address bar.
- * All tabs share the stored token, so only one that the node has accepted may replace it.
- */
+/** Takes a token or a single-use code out of the address bar, and keeps it if it is valid. */
 export async function signIn() {
   const [, kind, secret] = location.hash.match(/^#(token|code)=(.*)/) ?? [];
   if (!kind) return;
   history.replaceState(null, "", "#/search");
   const token = kind === "token" ? secret : (await post("session", secret, {})).token;
   await post("api/dashboard_poll", token, {});
-  localStorage.setItem(KEY, token);
+  storeTokens([token, ...tokensBesides(token)]);
 }

@@ -10,6 +10,10 @@ const UNKNOWN_COLOUR = "#868e99";
 const FIT_ZOOM_MAX = 1.2;
 /** Labels are hard to read below this zoom, so a larger diagram opens on a part of itself. */
 const READABLE_ZOOM = 0.8;
+const FONT_SIZE_PX = 13;
+const LINE_LENGTH_MAX = 25;
+
+const ruler = document.createElement("canvas").getContext("2d");
 
 export const theme = (name) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
 
@@ -25,6 +29,17 @@ export function wrapped(text, width, lineCount, { keepsEnd = false } = {}) {
   // A canvas draws each line from left to right, unless the line says otherwise.
   const isRightToLeft = isolated(flat).matches(":dir(rtl)");
   return lines.map((each) => (isRightToLeft ? `\u2067${each}\u2069` : each)).join("\n");
+}
+
+/** `wrapped`, with as many characters in a line as fit a box. Chinese ones are twice as wide. */
+export function fitted(text, boxWidthPx, lineCount) {
+  ruler.font = `${FONT_SIZE_PX}px ${theme("font")}`;
+  const fits = (line) => ruler.measureText(line).width <= boxWidthPx;
+  for (let width = LINE_LENGTH_MAX; width > 1; width--) {
+    const label = wrapped(text, width, lineCount);
+    if (label.split("\n").every(fits)) return label;
+  }
+  return "…";
 }
 
 /** An item for the side panel, with its whole text and its provenance. */
@@ -95,7 +110,7 @@ export class Diagram {
 
   #stylesheet() {
     const base = {
-      "*": { color: theme("text"), "font-family": theme("font"), "font-size": 13 },
+      "*": { color: theme("text"), "font-family": theme("font"), "font-size": FONT_SIZE_PX },
       "[label]": { label: "data(label)", "min-zoomed-font-size": 6, "text-wrap": "wrap" },
       edge: { width: 1.6, "curve-style": "bezier", "target-arrow-shape": "triangle" },
       ":selected": { "underlay-color": PALETTE[0], "underlay-opacity": 0.25, "underlay-padding": 6 },

@@ -5,7 +5,8 @@
 
 import { ID_COUNT_MAX } from "./changes.js";
 import { badge, code, el, isolated, link, muted, table, time } from "./dom.js";
-import { idLink, isId, marks, period } from "./evidence.js";
+import { entityName } from "./entities.js";
+import { marks, period } from "./evidence.js";
 import { author } from "./provenance.js";
 
 const WHOLE_STATES = ["live", "current", "disputed", "superseded", "invalidated", "ended", "upcoming"];
@@ -34,15 +35,12 @@ function placeholder({ state = "live", kind }) {
 /** An item's words as a string, for a picture. */
 export const plainWords = (item) => item.text || item.remark || placeholder(item);
 
-export function entityName(name, params = {}) {
-  return isId(name) ? idLink(name) : link(isolated(name), "graph", { ...params, entity: name });
-}
-
 /** The text of a memory, or the subject, relation and object of a link. */
 export function words(item) {
-  const { title, subject, relation, object, is_cut: isCut } = item;
+  const { title, relation, is_cut: isCut } = item;
   if (relation) {
-    return el("p.triple", entityName(subject), " ", code(isolated(relation)), " ", entityName(object));
+    const signedName = (end) => entityName({ id: item.id, [end]: item[end] }, end);
+    return el("p.triple", signedName("subject"), " ", code(isolated(relation)), " ", signedName("object"));
   }
   const text = item.text || item.remark;
   return [
@@ -62,9 +60,9 @@ export function linkTable(links, { params, onSelect } = {}) {
   function row(each) {
     const relation = isolated(each.relation);
     return [
-      entityName(each.subject_entity, params),
+      entityName(each, "subject", params),
       onSelect ? el("button.link", { onclick: () => onSelect(each) }, relation) : relation,
-      entityName(each.object_entity, params),
+      entityName(each, "object", params),
       period(each) || "always",
       [author(each), " ", each.via && badge(`via ${each.via}`, "warn"), marks(each)],
       time(each.hlc_ms),

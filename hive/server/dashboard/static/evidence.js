@@ -55,7 +55,10 @@ function copies({ also_stated_by: others, copy_count: count, corroboration, last
 export function marks(item) {
   const { rests_on = [], cited_by = [], disputed_by = [], confirmed_by = [] } = item;
   const state = (name) => {
-    const reason = name === item.state && (item.state_reason ?? item.reason);
+    const given = name === item.state && (item.state_reason ?? item.reason);
+    // A link has its start beside its words.
+    const start = name === "upcoming" && !item.relation && `true from ${date(item.valid_from)}`;
+    const reason = given || start;
     const tone = MILD_STATES.includes(name) ? "warn" : "bad";
     const rest = name === "superseded" ? reason && ` ${reason}` : because(reason);
     return el("li", badge(name.replace("_", " "), tone), rest);

@@ -90,7 +90,8 @@ function policyTable(policies) {
       el("details", el("summary", "Policy file"), el("pre", source)),
     ],
   ];
-  return table(["Namespace", "State", "Version", "Settings"], policies.map(row));
+  const keys = policies.map(({ namespace, epoch }) => `${namespace} ${epoch}`);
+  return table(["Namespace", "State", "Version", "Settings"], policies.map(row), keys);
 }
 
 function voterTable(voters) {

@@ -3,35 +3,49 @@
 
 import { Diagram, details, theme, wrapped } from "./diagram.js";
 import {
-  badge, code, el, empty, fill, filters, isolated, link, muted, plural, shortId, time,
+  badge, card, code, el, empty, fill, filters, isolated, link, muted, plural, quoted, shortId, time,
 } from "./dom.js";
+import { around, entityButton, nameAt, readCentre } from "./entities.js";
 import { linkTable, readEntries } from "./entry.js";
 import { isId, statesOf } from "./evidence.js";
 import { forceLayout } from "./layout.js";
 import { cutNotice } from "./notices.js";
 
 const LINK_COUNT_MAX = 200;
-const ENDS = ["subject_entity", "object_entity"];
+const ENDS = ["subject", "object"];
 
 const nodeId = (name) => `entity:${name}`;
 
 export function graph(page) {
-  const form = filters(page, "Show", [
-    ["entity", "Entity", { placeholder: "the whole graph" }],
+  // A name that the user has typed replaces the entity that they had followed.
+  const { entity, follow } = page.params;
+  const kept = entity ? { follow } : page.params;
+  const fields = [
+    ["entity", "Entity", { placeholder: kept.link ? "another entity" : "the whole graph" }],
     ["depth", "Depth", { type: "number", min: 1, max: 10, placeholder: "2" }],
     ["relation", "Relation", { placeholder: "all" }],
     ["prefix", "Namespace", { placeholder: "all" }],
     ["valid_at", "True at", { placeholder: "any time (ISO 8601)" }],
     ["as_of", "Known as of", { placeholder: "now (ISO 8601)" }],
-  ]);
+  ];
+  const form = filters(page, "Show", fields, kept);
   page.add(form);
   const view = new GraphView(page, form);
   return page.liveStored(() => view.render());
 }
 
-function suggestions({ params }, { suggestions: similar = [] }) {
+/** Names an entity that the user has followed. The form cannot, because it is never refreshed. */
+function heading({ params }, { entity, relation }) {
+  if (params.entity || !entity) return null;
+  const whole = link("The whole graph", "graph", { prefix: params.prefix });
+  const title = el("strong", relation ? [quoted(relation), " links"] : "Links", " around ", quoted(entity));
+  return el("div.row.centre", title, el("span.spacer"), whole);
+}
+
+function suggestions(page, { suggestions: similar = [] }) {
   if (!similar.length) return null;
-  const name = (each) => el("span", link(isolated(each.name), "graph", { ...params, entity: each.name }));
+  const { params } = page;
+  const name = (each) => entityButton(page, isolated(each.name), { entity: each.name }, params);
   const [action, follow] = params.follow ? ["Leave them out", ""] : ["Include them", "1"];
   const canFollow = similar.some((each) => each.via !== "similar");
   const toggle = canFollow && link(action, "graph", { ...params, follow });
@@ -41,12 +55,12 @@ function suggestions({ params }, { suggestions: similar = [] }) {
 /** Reads the page's own format too. It drops milliseconds, so it means the end of its second. */
 const isoTime = (text) => text?.replace(/(:\d\d:\d\d) *UTC$/i, "$1.999").replace(/ *UTC$/i, "");
 
-function query(page, more) {
-  const { entity, depth, relation, prefix, valid_at, follow } = page.params;
+function query(page, { entity, relation }, more) {
+  const { depth, prefix, valid_at, follow } = page.params;
   const args = { relation, prefix, valid_at: isoTime(valid_at), count: LINK_COUNT_MAX, ...more };
   if (!entity) return page.call("kg_links", args);
-  const around = { entity, depth: Number(depth ?? 2), direction: "both", follow: Boolean(follow) };
-  return page.call("kg_query", { ...around, ...args });
+  const walk = { entity, depth: Number(depth ?? 2), direction: "both", follow: Boolean(follow) };
+  return page.call("kg_query", { ...walk, ...args });
 }
 
 class GraphView {
@@ -65,31 +79,39 @@ class GraphView {
   async render() {
     const { page, diagram } = this;
     const asOf = page.params.as_of;
+    const centre = await readCentre(page);
+    if (!centre) {
+      const whole = link("the whole graph", "graph");
+      return empty("The link that led here was erased. Enter an entity, or see ", whole, ".");
+    }
     const [ever, answer] = await Promise.all([
-      query(page, { include_invalidated: true }),
-      query(page, { as_of: isoTime(asOf) || undefined }),
+      query(page, centre, { include_invalidated: true }),
+      query(page, centre, { as_of: isoTime(asOf) || undefined }),
     ]);
-    const { links } = answer;
+    const { links, crowded_out: others = [] } = answer;
     if (!ever.links.length && !links.length) {
       const command = code("hive kg link SUBJECT RELATION OBJECT");
       const advice = empty("No links match. Names are case-sensitive. Add a link with ", command);
-      return [suggestions(page, answer), advice];
+      return [heading(page, centre), suggestions(page, answer), advice];
     }
     const stops = await this.changeTimes(ever.links);
     const drawing = {
-      elements: this.elements(links),
-      everElements: this.elements([...ever.links, ...links]),
+      elements: this.elements(links, centre),
+      everElements: this.elements([...ever.links, ...links], centre),
       layout: forceLayout,
       ...(await this.selected(links)),
     };
     if (asOf === page.params.as_of) this.showTime(stops, answer); // unless the slider has moved on
-    const shown = `${page.params.entity ? "nearest" : "oldest"} ${links.length} links`;
+    const shown = `${centre.entity ? "nearest" : "oldest"} ${links.length} links`;
     const onSelect = ({ id }) => diagram.select({ id });
     return [
+      heading(page, centre),
       suggestions(page, answer),
       answer.truncated && cutNotice(shown, "Narrow the query for others."),
       await diagram.showing(drawing),
       el("section.card", linkTable(links, { params: page.params, onSelect })),
+      others.length > 0 &&
+        card("Also from other organisations", linkTable(others, { params: page.params })),
     ];
   }
 
@@ -125,25 +147,25 @@ class GraphView {
     );
   }
 
-  elements(links) {
+  elements(links, centre) {
     const nodes = new Map();
     const edges = new Map();
     for (const each of links) {
-      for (const end of ENDS) nodes.set(each[end], this.node(each, end));
+      for (const end of ENDS) nodes.set(nameAt(each, end), this.node(each, end, centre));
       edges.set(each.id, this.edge(each));
     }
     return [...nodes.values(), ...edges.values()].map((data) => ({ data }));
   }
 
   /** An entity is selected as one end of a link, because its name is stored text. */
-  node(each, end) {
-    const name = each[end];
+  node(each, end, centre) {
+    const name = nameAt(each, end);
     return {
       id: nodeId(name),
       selects: { id: each.id, end },
       label: isId(name) ? `memory ${name.slice(0, 8)}` : wrapped(name, 20, 3, { keepsEnd: true }),
       memory: isId(name),
-      focus: name === this.page.params.entity,
+      focus: name === centre.entity,
     };
   }
 
@@ -171,10 +193,10 @@ class GraphView {
       return { panel: empty("Select a link to see who signed it, or an entity to explore.") };
     }
     if (!end) return { selectedId: id, panel: await details(this.page, chosen) };
-    const entity = chosen[end];
+    const entity = nameAt(chosen, end);
     const panel = [
       el("h2", { dir: "auto" }, entity),
-      el("p", link("Explore from here", "graph", { ...this.page.params, entity })),
+      el("p", link("Explore from here", "graph", around(chosen, end, this.page.params))),
       isId(entity) && el("p", link("Text and lineage", "lineage", { id: entity })),
     ];
     return { selectedId: nodeId(entity), panel };

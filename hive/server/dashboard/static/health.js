@@ -4,7 +4,7 @@ import { changeOf } from "./changes.js";
 import {
   badge, card, code, duration, el, isolated, link, message, muted, number, stats, table, time,
 } from "./dom.js";
-import { isDown, peerState } from "./monitoring.js";
+import { isDown, peerState, writesNotice } from "./monitoring.js";
 import { cutNotice, notice } from "./notices.js";
 
 /** The label and tone of each harm, worst first. */
@@ -15,17 +15,26 @@ const HARMS = {
   none: ["Information"],
 };
 
-/** The doctor reads the whole store, so it runs only on request, or if a peer stops or returns. */
+/** The doctor reads the whole store, so it runs only on request, or if the `conditions` change. */
 export function health(page) {
-  const downPeers = async () =>
-    (await page.ask("peers")).peers.filter(isDown).map(({ peer, state }) => [peer, state]).sort();
-  return page.live(() => report(page), changeOf(downPeers));
+  return page.live(() => report(page), changeOf(() => conditions(page)));
+}
+
+/** A node refuses writes only some time after it has lost its peers, so both are followed. */
+async function conditions(page) {
+  const { peers } = await page.ask("peers");
+  const { writes, freshness } = await page.ask("dashboard_summary");
+  return {
+    down: peers.filter(isDown).map(({ peer, state }) => [peer, state]).sort(),
+    refused: writes.refused.map(({ namespace, reason }) => [namespace, reason]),
+    isFresh: freshness.is_fresh,
+  };
 }
 
 async function report(page) {
-  const names = ["doctor", "dashboard_expiries", "dashboard_replication", "peers"];
+  const names = ["doctor", "dashboard_expiries", "dashboard_replication", "peers", "dashboard_summary"];
   const answers = await Promise.all(names.map((name) => page.call(name)));
-  const [doctor, expiries, replication, { peers }] = answers;
+  const [doctor, expiries, replication, { peers }, { writes, freshness }] = answers;
   const down = peers.filter(isDown);
   const has = (severity) => doctor.findings.some((each) => each.severity === severity);
   const needsAttention = has("warning") || down.length > 0;
@@ -35,9 +44,10 @@ async function report(page) {
   return [
     el("div.row", muted(`Checked at ${time(Date.now())}`), again),
     down.length > 0 && notice(`${downStates.join(", ")}. See `, link("Peers", "peers"), "."),
+    writesNotice(writes, freshness),
     stats({
       Node: state,
-      Writes: doctor.refuses_writes ? "refused" : "accepted",
+      Writes: doctor.refuses_writes ? "refused" : writes.refused.length ? "partly refused" : "accepted",
       "Writes at risk": number(replication.at_risk),
       "Longest lag": duration(replication.lag_ms),
     }),

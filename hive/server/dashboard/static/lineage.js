@@ -1,6 +1,6 @@
 // What informed a memory or link, and what it informed.
 
-import { Diagram, details, theme, wrapped } from "./diagram.js";
+import { Diagram, details, fitted, theme } from "./diagram.js";
 import { el, empty, filters, link, plural, table, time } from "./dom.js";
 import { entry, plainWords, readEntries } from "./entry.js";
 import { idLink, statesOf } from "./evidence.js";
@@ -8,6 +8,7 @@ import { cutNotice } from "./notices.js";
 import { author } from "./provenance.js";
 
 const ITEM_COUNT_MAX = 100;
+const BOX_WIDTH_PX = 230;
 
 export function lineage(page) {
   const { id, author: name } = page.params;
@@ -80,7 +81,8 @@ function elements(items, diagram) {
   function node(item) {
     const row = items.filter((each) => each.depth === item.depth);
     const states = item.text ? statesOf(item) : [];
-    const lines = [wrapped(plainWords(item), 25, 3), states.length > 0 && `(${states.join(", ")})`];
+    const words = fitted(plainWords(item), BOX_WIDTH_PX - 16, 3);
+    const lines = [words, states.length > 0 && `(${states.join(", ")})`];
     return {
       data: {
         id: item.id,
@@ -105,7 +107,7 @@ function elements(items, diagram) {
 const styles = () => ({
   node: {
     shape: "round-rectangle",
-    width: 230,
+    width: BOX_WIDTH_PX,
     height: 82,
     "background-color": theme("card"),
     "border-color": "data(colour)",

@@ -32,14 +32,16 @@ export function namespaces(page) {
   return page.liveStored(() => namespaceTree(page));
 }
 
+const indented = (content, depth) => (depth ? el("div.indent", indented(content, depth - 1)) : content);
+
 async function namespaceTree(page) {
   const found = await page.call("dashboard_namespaces", { prefix: page.params.prefix });
   if (!found.namespaces.length) return empty("This node stores nothing here.");
   const row = (each) => [
-    [
-      "\u2003".repeat(each.namespace.split("/").length - 1),
+    indented(
       link(each.namespace, "search", { prefix: each.namespace }),
-    ],
+      each.namespace.split("/").length - 1,
+    ),
     number(each.count),
     [el("progress", { max: found.total, value: each.subtree_count }), number(each.subtree_count)],
     each.holders.join(", "),
@@ -88,13 +90,13 @@ export function peers(page) {
 
 const describeStall = ({ what, peers }) => `${what} (waiting for ${peers.join(", ")})`;
 
-function writesNotice({ accepted_in: accepted, refused }, freshness) {
+export function writesNotice({ accepted_in: accepted, refused }, freshness) {
   if (!refused.length) {
     return !freshness.is_fresh && notice("This node may have missed revocations: run `hive doctor`.");
   }
   const where = refused.map((each) => each.namespace).join(", ");
   const rest = accepted.length ? ` They still work in ${accepted.join(", ")}.` : "";
-  return notice(`The default agent's writes are refused in ${where}.${rest} Run \`hive doctor\`.`);
+  return notice(`The default agent's writes are refused in ${where}.${rest} \`hive status\` says why.`);
 }
 
 function peerRow(peer) {

@@ -1,6 +1,7 @@
 // What the node says about a result. `Page` shows these for every answer of every view.
 
-import { el, link, message, number, quoted } from "./dom.js";
+import { el, message, number, quoted } from "./dom.js";
+import { entityButton } from "./entities.js";
 
 /** As for `hive recall`: a node that has been out of contact for longer says so. */
 const DISCONNECTED_MS = 900_000;
@@ -10,10 +11,10 @@ export const notice = (text, ...more) => el("p.notice", message(text), more);
 /** `shown` is like "nearest 200 links". */
 export const cutNotice = (shown, advice = "") => notice(`Only the ${shown} are shown. ${advice}`);
 
-export function noticesOf(answers) {
+export function noticesOf(page, answers) {
   const results = answers.flatMap((answer) => [answer, answer.recall ?? {}]);
   const texts = new Set(results.flatMap(sentencesOf).filter(Boolean));
-  return [[...texts].map((text) => notice(text)), results.map(linksLeftOut)];
+  return [[...texts].map((text) => notice(text)), results.map((each) => linksLeftOut(page, each))];
 }
 
 function sentencesOf({ warnings = [], match, links, evidence_incomplete, freshness_age_ms: ageMs }) {
@@ -28,9 +29,9 @@ function sentencesOf({ warnings = [], match, links, evidence_incomplete, freshne
   ];
 }
 
-function linksLeftOut({ links_truncated: isCut, more_links: more = [] }) {
+function linksLeftOut(page, { links_truncated: isCut, more_links: more = [] }) {
   const list = ({ entity, relation }) => {
-    const all = link("more", "graph", { entity, relation, depth: 1 });
+    const all = entityButton(page, "more", { entity, relation }, { depth: 1, same_relation: 1 });
     return [" ", quoted(entity), " has ", all, " ", quoted(relation), " links."];
   };
   return isCut && notice("Related links were left out. Graph lists all of an entity.", more.map(list));

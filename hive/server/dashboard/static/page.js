@@ -80,9 +80,18 @@ export class Page {
     main.append(...present(children));
   }
 
-  /** Opens the view with other parameters. The same ones add no entry to the history. */
-  go(params) {
-    const address = href(this.view, params);
+  /** Runs what the user has asked for, and shows its error. */
+  async act(action) {
+    try {
+      await action();
+    } catch (error) {
+      if (!this.signal.aborted) showError(error);
+    }
+  }
+
+  /** Opens a view. The same address adds no entry to the history. */
+  go(params, view = this.view) {
+    const address = href(view, params);
     if (address === href(this.view, this.params)) history.replaceState(null, "", address);
     else history.pushState(null, "", address);
     this.#route();
@@ -150,7 +159,7 @@ export class Page {
       const rendered = await this.#render();
       this.signal.throwIfAborted();
       fill(banner);
-      this.#draw([noticesOf(this.#answers), rendered]);
+      this.#draw([noticesOf(this, this.#answers), rendered]);
       if (this.#isBlank) this.place.restore();
       this.#isBlank = false;
       this.#isCurrent = true;

@@ -1,5 +1,6 @@
 // The read log: who read what, and who was denied.
 
+import { changeOf } from "./changes.js";
 import {
   badge, card, code, el, empty, filters, link, muted, plural, shortId, table, time,
 } from "./dom.js";
@@ -14,7 +15,9 @@ export function reads(page) {
     ["id", "Or one memory's id"],
   ];
   page.add(filters(page, "Show", fields, {}));
-  return page.liveStored(() => log(page));
+  // For other views, a new entry of the read log is no change.
+  const lastRow = async () => (await page.ask("dashboard_poll")).row;
+  return page.liveStored(() => log(page), changeOf(lastRow));
 }
 
 async function log(page) {
