@@ -22,7 +22,7 @@ DECODERS = {
 }
 VIEWS = "|".join(DECODERS["hive.node.presentation.views"])
 RAW_USE = re.compile(
-    rf"([dD]elta|original)\w*\.to_bytes$|\bmemories\.decoded$|\.copy_to$"
+    rf"([dD]elta|original)\w*\.to_bytes$|\bmemories\.content$|\.copy_to$"
     rf"|^run\.envelope$|^views\.({VIEWS})$"
 )
 GATE = {
@@ -57,8 +57,7 @@ EXEMPTIONS = {
     "It builds an index. Queries leave out the hidden ids, and the gate checks their answers.": [
         *("hive/graph/", "hive/search/entries.py", "hive/privacy/table.py"),
     ],
-    "It gets only deltas that have passed: a recall's hits, or those of `as_shown`.": [
-        "hive/node/storage/memory_reader.py",
+    "It gets only deltas that have passed `as_shown`.": [
         "hive/protocol/reconciliation/parcel.py",
     ],
     "It selects what to erase, which must include hidden text. Reports go through `render`.": [
@@ -119,7 +118,9 @@ def reads_bodies(source):
 @pytest.fixture(scope="module")
 def readers():
     words = re.compile(
-        "|".join(["to_bytes|decoded|copy_to|Deltas|envelope", *set().union(*DECODERS.values())])
+        "|".join(
+            ["to_bytes|memories.content|copy_to|Deltas|envelope", *set().union(*DECODERS.values())]
+        )
     )
     files = (file for folder in ("hive", "cli") for file in (ROOT / folder).rglob("*.py"))
     sources = {str(file.relative_to(ROOT)): file.read_text() for file in files}
@@ -139,7 +140,7 @@ def readers():
         "map(views.body_of, deltas)",
         "send(held.delta.to_bytes())",
         "map(Delta.to_bytes, deltas)",
-        "node.indexer.memories.decoded(held)",
+        "node.indexer.memories.content(held)",
         "node.store.copy_to(folder)",
         "send(peer, Deltas(envelopes))",
     ],

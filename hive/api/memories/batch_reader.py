@@ -4,6 +4,9 @@ Each batch is loaded in one snapshot of the store, and screened for evidence in 
 graph. Only the memories that the screening selects are examined further. Provenance is worked out
 once for each author of the whole result.
 
+A recall needs texts in order to rank them, so it has loaded its hits already. They enter at
+`read_loaded`, and `add_evidence` screens them together with their duplicates and the links.
+
 A batch is bounded in count and in bytes (`Call.batches`), and its deltas are released before the
 next one is loaded. A memory that is unreadable, ended or damaged is left out, and the others are
 not affected. All text is `StoredText`, so the read gate checks it.
@@ -14,19 +17,25 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import aclosing
 from enum import Enum, auto
-from typing import cast
+from functools import partial
+from typing import Final, cast
 
 from hive.api.calls.call import Call
 from hive.api.calls.results import DAMAGED_ENTRIES, Memory
 from hive.api.graph.evidence import mark_memories
+from hive.batches import batched
 from hive.memory.deltas.log import Held, State
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.node.concurrency.pacing import paced_map
 from hive.node.coordination.requests import is_coordinated
 from hive.node.facades.rendering import Provenances
 from hive.node.runtime.followers.backlog import Need
 from hive.wire.ids import DeltaId
 
 Shown = tuple[Memory, Held]
+
+LOADED_BATCH_COUNT: Final = 16
+"""Few enough to render in one turn of the event loop, even if each has the largest size."""
 
 
 class Detail(Enum):
@@ -62,8 +71,15 @@ async def read_memories(
     return memories
 
 
+async def read_loaded(call: Call, deltas: Sequence[Held]) -> list[Shown]:
+    """The live memories among deltas that the caller has loaded and may read, without evidence."""
+    read = partial(live_memories, call, provenances={})
+    batches = await paced_map(read, batched(deltas, LOADED_BATCH_COUNT))
+    return [shown for batch in batches for shown in batch]
+
+
 def live_memories(call: Call, deltas: Sequence[Held], provenances: Provenances) -> list[Shown]:
-    """The step of `read_memories` after loading, for a caller that has the deltas."""
+    """Renders one batch. No other code makes a memory from a delta."""
     shown: list[Shown] = []
     for held, view in zip(deltas, call.memories.views(deltas, provenances), strict=True):
         if view:

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
-from typing import Final, cast
+from typing import Final
 
 from hive.api.calls.call import Call
-from hive.api.calls.results import Memory, ReachReport
+from hive.api.calls.results import ReachReport
 from hive.api.graph.evidence import add_evidence
 from hive.api.graph.recalled_links import LinkRequest
+from hive.api.memories.batch_reader import read_loaded
 from hive.lazy_dataclass import dataclass
-from hive.node.concurrency.pacing import paced_map
 from hive.protocol.commands import Hit, Recall, Recalled
 
 DEPTH_MAX: Final = 1_000
@@ -92,16 +92,15 @@ class Selection:
             # Such a recall shows only the marks under its prefix, but a dispute may be elsewhere.
             names = {*answer.namespaces, *call.agent_namespaces("")}
             answer = replace(answer, namespaces=tuple(sorted(names)))
-        views = await paced_map(
-            lambda x: cast("Memory", call.memories.outline(x.held)), answer.hits
-        )
-        _, gap = await add_evidence(call, views, answer, asked, remote)
+        shown = await read_loaded(call, [hit.held for hit in answer.hits])
+        _, gap = await add_evidence(call, [memory for memory, _ in shown], answer, asked, remote)
         self.gap = self.gap or gap
-        return tuple(
-            hit
-            for hit, view in zip(answer.hits, views, strict=True)
+        undisputed = {
+            held.delta.id
+            for memory, held in shown
             if all(
                 dispute["foreign"] or (self.keeps_corrected and dispute.get("earlier_version"))
-                for dispute in view.get("disputed_by", ())
+                for dispute in memory.get("disputed_by", ())
             )
-        )
+        }
+        return tuple(hit for hit in answer.hits if hit.held.delta.id in undisputed)

@@ -14,12 +14,12 @@ from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.deltas.receipt import stored_receipt
 from hive.memory.deltas.tasks import task_of
 from hive.memory.proofs.fork import ForkProof
-from hive.memory.stored_text import TextSource, plain, stored
+from hive.memory.stored_text import TextSource, stored
 from hive.node import clocks
 from hive.node.facades.retention import Retention
 from hive.node.presentation import views
 from hive.node.presentation.erased_scopes import has_content, shown_name
-from hive.node.presentation.memory_cache import DecodedMemory
+from hive.node.presentation.memory_cache import MemoryCache
 from hive.node.presentation.views import View
 from hive.protocol.core import Core
 from hive.wire.clock import hlc_wall_ms
@@ -33,29 +33,22 @@ class Renderer:
         self._core = core
         self._retention = retention
 
-    def memories(self, deltas: Iterable[Held], provenances: Provenances) -> list[View | None]:
+    def memories(
+        self, deltas: Iterable[Held], provenances: Provenances, cache: MemoryCache
+    ) -> list[View | None]:
         """None for a delta that is no memory, or is forgotten, hidden, expired or damaged."""
         now = clocks.read()
         found: list[View | None] = []
         for held in deltas:
+            view = None
             shown = self._retention.as_of_now(held, now)
-            content = views.content_in(shown.delta) if held.state is State.LIVE else None
-            found.append(self.memory(held.delta, content, provenances) if content else None)
+            if held.state is State.LIVE and (content := cache.content(shown)):
+                view = views.content_view(held.delta, content)
+                self._add_provenance(view, held.delta, provenances)
+            found.append(view)
         return found
 
-    def memory(self, delta: Delta, content: Content, provenances: Provenances) -> View:
-        """A version whose content the caller has taken from `Retention`, or from the outbox."""
-        return self._with_provenance(views.content_view(delta, content), delta, provenances)
-
-    def hit(self, memory: DecodedMemory, provenances: Provenances) -> View:
-        """`memory` for one that recalls keep decoded."""
-        view = memory.fields.copy()
-        # The cache shares its values, and a caller in this process may modify the result.
-        view["tags"] = view["tags"].copy()
-        view["metadata"] = stored(plain(view["metadata"]), view["metadata"].source)
-        return self._with_provenance(view, memory.held.delta, provenances)
-
-    def _with_provenance(self, view: View, delta: Delta, provenances: Provenances) -> View:
+    def _add_provenance(self, view: View, delta: Delta, provenances: Provenances) -> None:
         header = delta.header
         receipt = stored_receipt(delta.receipt) if delta.receipt else None
         task = task_of(header.parents) if header.parents else ""
@@ -65,7 +58,6 @@ class Renderer:
         view.update(provenance)
         view["hlc_ms"] = hlc_wall_ms(header.hlc)
         view["admitted_at_ms"] = receipt.admitted_at_ms if receipt else 0
-        return view
 
     def log_entry(self, held: Held) -> View:
         return self._line(held)[0]

@@ -249,16 +249,6 @@ class OutboxReader(MemoryReader):
         view |= {"time_attested_by": "nobody", "disputed_by": [], "confirmed_by": []}
         view |= _mark(queued)
 
-    def hit_view(self, held: Held, provenances: Provenances) -> View:
-        if (queued := self.writes.get(held.delta.id)) and queued.content:
-            view = self._node.render.memory(held.delta, queued.content, provenances)
-            self._show_as_queued(view, queued)
-            return view
-        return super().hit_view(held, provenances)
-
-    def outline(self, held: Held) -> View:
-        return self.hit_view(held, {}) if held.delta.id in self.writes else super().outline(held)
-
     async def with_evidence_sources(self, shown: Iterable[tuple[T, Held]]) -> list[tuple[T, Held]]:
         """A queued version has the evidence of its memory's last stored version."""
         found = []

@@ -28,7 +28,7 @@ from hive.protocol.core import OwnNode
 from hive.protocol.policy.queued_writes import Queued
 from hive.search.backend import Entry, Query
 from hive.search.entries import entry_of
-from hive.wire.ids import DeltaId, RecordId
+from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
     from hive.search.index import SearchIndex
@@ -156,25 +156,7 @@ class MemoryReader:
 
     def views(self, deltas: Sequence[Held], provenances: Provenances) -> list[View | None]:
         """See `Renderer.memories`."""
-        return self._node.render.memories(deltas, provenances)
-
-    def hit_view(self, held: Held, provenances: Provenances) -> View:
-        return self._node.render.hit(self._node.indexer.memories.decoded(held), provenances)
-
-    def outline(self, held: Held) -> View:
-        """The keys of `hit_view` that are needed to add evidence, and to judge relevance."""
-        node = self._node
-        content = node.indexer.memories.decoded(held).content
-        leaf = node.trust.chain_of(RecordId(held.delta.header.leaf))
-        return {
-            "id": held.delta.id.hex(),
-            "namespace": held.delta.header.namespace,
-            "title": content.title,
-            "text": content.text,
-            "valid_from_ms": content.valid_from_ms,
-            "valid_until_ms": content.valid_until_ms,
-            "foreign": leaf is None or leaf.org != node.own.org,
-        }
+        return self._node.render.memories(deltas, provenances, self._node.indexer.memories)
 
     async def with_evidence_sources(self, shown: Iterable[tuple[T, Held]]) -> list[tuple[T, Held]]:
         """Pairs the views of memories with the stored versions that have their evidence."""

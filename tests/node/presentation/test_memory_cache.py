@@ -4,7 +4,8 @@ import pytest
 
 from hive import initialise
 from hive.node.home import Home
-from hive.node.presentation.memory_cache import MemoryCache
+from hive.node.presentation.memory_cache import DecodedMemory, MemoryCache
+from hive.node.presentation.views import content_in
 from tests.support.node.node_world import living, run
 
 pytestmark = pytest.mark.virtual_time
@@ -49,7 +50,8 @@ def test_the_least_recently_used_memory_is_evicted(home, monkeypatch):
         async with living(home, is_online=False) as node:
             written = await node.call("remember_many", items=[{"text": x} for x in "abc"])
             ids = list(map(bytes.fromhex, written["ids"]))
-            a, b, c = (MemoryCache().decoded(node.node.store.delta(id)) for id in ids)
+            stored = map(node.node.store.delta, ids)
+            a, b, c = (DecodedMemory(held, content_in(held.delta)) for held in stored)
             monkeypatch.setattr("hive.node.presentation.memory_cache.BYTES_MAX", 2 * a.size_bytes)
             cache = MemoryCache()
             for each in (a, b, a, c):
