@@ -129,12 +129,14 @@ def emptied(value: object) -> object:
 
 def plain(value: Any) -> Any:
     """A copy of an answer with only built-in types, for a caller in this process."""
+    if type(value) is list:
+        return list(map(plain, value)) if value else []
     if isinstance(value, dict):
-        copy = dict(value)
+        copy = value.copy() if type(value) is dict else dict(value)
         for name, item in value.items():
             if type(item) not in _SCALARS:
                 copy[name] = str(item) if type(item) is StoredText else plain(item)
         return copy
-    if type(value) in (list, tuple):
-        return type(value)(map(plain, value))
+    if type(value) is tuple:
+        return tuple(map(plain, value))
     return str(value) if isinstance(value, StoredText) else value

@@ -78,7 +78,7 @@ from hive.protocol.state.namespace_scan import namespaces_under
 from hive.trust.capability import RECALL, any_covers_namespace, covers_namespace, default_prefix
 from hive.trust.records import AgentRecord
 from hive.trust.verification.chain import Chain
-from hive.wire.ids import DeltaId, Inception, RecordId
+from hive.wire.ids import DIGEST_BYTES, DeltaId, Inception, RecordId
 
 if TYPE_CHECKING:
     from hive.node.config import NodeConfig
@@ -621,8 +621,11 @@ class Call:
         """
         prefix = digits_of(prefix)
         octets = bytes.fromhex(prefix[: len(prefix) // 2 * 2])
-        stored = self.node.store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX)
-        ids = [id for id in stored if id.hex().startswith(prefix)]
+        if len(prefix) == 2 * DIGEST_BYTES:
+            ids = list(filter(self.node.store.has, [DeltaId(octets)]))
+        else:
+            stored = self.node.store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX)
+            ids = [id for id in stored if id.hex().startswith(prefix)]
         found = [held for id in ids if (held := self.get(id, with_proof=with_proof))]
         if or_own and not found:
             unread = filter(None, map(self.node.store.delta, ids))

@@ -649,9 +649,10 @@ class GraphIndex:
 
     def possibly_invalidated(self, ids: Sequence[bytes]) -> set[bytes]:
         """Those of up to a page of ids that an invalidation of any version may have ended."""
+        if not self.db.execute("SELECT 1 FROM invalidations LIMIT 1").fetchone():
+            return set()
         sql = f"""SELECT target FROM invalidations WHERE target IN {placeholders(ids)}
-            UNION SELECT id FROM versions WHERE id IN {placeholders(ids)}
-            AND EXISTS (SELECT 1 FROM invalidations)"""
+            UNION SELECT id FROM versions WHERE id IN {placeholders(ids)}"""
         return {id for (id,) in self.db.execute(sql, [*ids, *ids])}
 
     def referring(

@@ -9,6 +9,7 @@ consecutive deltas of one chain, each of which travels alone with its audit path
 
 from __future__ import annotations
 
+from dataclasses import field
 from enum import IntEnum
 from functools import lru_cache
 from hashlib import sha256
@@ -184,6 +185,8 @@ class Delta:
     proof: Proof
     body: bytes
     receipt: bytes
+    _is_intact: bool = field(default=False, init=False, repr=False, compare=False)
+    """Whether the hashes have been checked. A copy from `replace` is checked again."""
 
     @property
     def is_its_own(self) -> bool:
@@ -197,8 +200,15 @@ class Delta:
     @property
     def is_damaged(self) -> bool:
         """Whether the stored bytes no longer match the id, or the body's commitment."""
-        fits = not self.body or commitment_of(self.body) == self.header.commitment
-        return not (fits and self.is_its_own)
+        if not self._is_intact:
+            fits = not self.body or commitment_of(self.body) == self.header.commitment
+            if fits and self.is_its_own:
+                self.note_intact()
+        return not self._is_intact
+
+    def note_intact(self) -> None:
+        """Spares `is_damaged` its hashes. The caller must have checked both of them."""
+        object.__setattr__(self, "_is_intact", True)
 
     @property
     def blinded_id(self) -> DeltaId:

@@ -68,7 +68,9 @@ class Renderer:
         view["targets"] = [id.hex() for id in targets]
         if content:
             source = TextSource.of(held.delta)
-            view["metadata"] = stored(parse_metadata(content.metadata), source)
+            view["metadata"] = (
+                stored(parse_metadata(content.metadata), source) if content.metadata else {}
+            )
             if content.key is not None:
                 view["key"] = stored(content.key, source)
         return view
