@@ -1,5 +1,7 @@
 """The cache of recalled memories drops erased memories and never hides new evidence."""
 
+from dataclasses import replace
+
 import pytest
 
 from hive import initialise
@@ -73,5 +75,21 @@ def test_a_hit_has_no_proof_and_cannot_be_exported(home, count):
                     use()
             assert node.node.store.delta(id).delta.signed_subject()
             assert (await node.call("bundle", ids=[id.hex()]))["bundle"]
+
+    run(main)
+
+
+@pytest.mark.parametrize("count", [1, 40])
+def test_a_changed_copy_of_a_verified_hit_is_verified_again(home, count):
+    async def main():
+        async with living(home, is_online=False) as node:
+            await node.call("remember_many", items=[{"text": f"pump {n}"} for n in range(count)])
+            id = bytes.fromhex((await node.call("recall", text="pump"))["hits"][0]["id"])
+            cache = node.node.indexer.memories
+            held = cache.get(id).held
+            assert not held.delta.is_damaged
+            changed = replace(held.delta, body=held.delta.body.replace(b"pump", b"dump"))
+            assert changed.is_damaged
+            assert cache.content(replace(held, delta=changed)) is None
 
     run(main)
