@@ -4,6 +4,9 @@ A *lane* holds one organisation's statements in one namespace. A *group* is the 
 that have the same relation and the same name at one end. Every limit applies within readable lanes
 of one organisation, so neither unreadable links nor another organisation's use it up. Nor do
 the links that are hidden or past their retention period, which the index still has.
+
+A lookup seeks each lane. With a namespace for each user, a name can be in thousands of lanes that
+have a row or two each. One scan of the name's rows then gives the same result for less.
 """
 
 from __future__ import annotations
@@ -12,8 +15,9 @@ import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache
-from itertools import chain, islice
-from typing import Final, NamedTuple
+from itertools import chain, groupby, islice
+from operator import itemgetter
+from typing import Any, Final, NamedTuple
 
 from hive.graph.marks import MarkKind
 from hive.graph.model import OPEN_END, Link
@@ -31,6 +35,10 @@ NAMES_PER_TERM: Final = 8
 RELATION_COUNT_MAX: Final = 256
 JOINED_LANE_COUNT_MAX: Final = 8
 """With more lanes, a join reads the links between two names instead of seeking each lane."""
+SCANNED_LANES_MIN: Final = 32
+SCANNED_ROWS_PER_LANE: Final = 4
+"""Reading this many consecutive rows costs less than seeking a lane."""
+SCAN_GROWTH: Final = 8
 ALIAS_COUNT_MAX: Final = 16
 ALIAS_STEP_COUNT_MAX: Final = 2_000
 _ENDS: Final[tuple[End, End]] = ("subject", "object")
@@ -106,21 +114,62 @@ class Lookups:
 
     def names(self, keys: Iterable[int]) -> dict[str, set[str]]:
         """For each organisation, its shortest names with each of these terms."""
-        present: dict[int, list[int]] = defaultdict(list)
-        for key, number in self._view.lanes_with_terms([*keys], self._few_lanes):
-            present[key].append(number)
-        pairs = [(key, number) for key in present for number in self._readable(present[key])]
-        wanted = [(key, number, self._expired_hlc(number)) for key, number in pairs]
         found: dict[str, set[str]] = defaultdict(set)
-        values = self._known_hlc, json.dumps(wanted)
-        rows = self._index.db.execute(_names_sql(self._has_hidden), values)
-        parse = cache(json.loads)  # many lanes have the same names
-        for (key, number), (text,) in zip(pairs, rows, strict=True):
-            org = self._lanes[number].org
-            found[org].update(names := parse(text))
-            if len(names) == NAMES_PER_TERM:
-                self.crowded_terms[org].add(key)
+        scanned = {key: self._scan_names(key) for key in keys}
+        sought = self._seek_names([key for key, rows in scanned.items() if rows is None])
+        for key, rows in scanned.items():
+            counts: dict[int, int] = {}
+            for number, name in sought[key] if rows is None else rows:
+                org = self._lanes[number].org
+                counts[number] = count = counts.get(number, 0) + 1
+                if count <= NAMES_PER_TERM:
+                    found[org].add(name)
+                if count == NAMES_PER_TERM:
+                    self.crowded_terms[org].add(key)
         return found
+
+    def _seek_names(self, keys: Sequence[int]) -> dict[int, list[tuple[int, str]]]:
+        """For each term, the readable lanes that have it and their names, shortest first."""
+        found: dict[int, list[tuple[int, str]]] = defaultdict(list)
+        present = self._view.lanes_with_terms(keys, self._few_lanes) if keys else []
+        if pairs := [(key, number) for key, number in present if number in self._lanes]:
+            wanted = [(key, number, self._expired_hlc(number)) for key, number in pairs]
+            values = self._known_hlc, json.dumps(wanted)
+            rows = self._index.db.execute(_names_sql(self._has_hidden), values)
+            parse = cache(json.loads)  # many lanes have the same names
+            for (key, number), (text,) in zip(pairs, rows, strict=True):
+                found[key] += [(number, name) for name in parse(text)]
+        return found
+
+    def _scan_names(self, key: int) -> list[tuple[int, str]] | None:
+        """`_seek_names` for one term, or None if a scan cannot replace that."""
+        if (rows := self._scan(_TERM_SCAN_SQL, key)) is None:
+            return None
+        found = []
+        for number, name, first_hlc in rows:
+            if number in self._lanes and first_hlc <= self._known_hlc:
+                if first_hlc <= self._expired_hlc(number):
+                    return None  # only its links say whether the name is still in use
+                found.append((number, name))
+        return found
+
+    def _scan(self, sql: str, wanted: int | str) -> Iterator[tuple[Any, ...]] | None:
+        """The rows of all lanes, or None if the caller must seek each lane instead.
+
+        The query returns a JSON array for each column, the lanes first. The scan is repeated with
+        a higher limit only while the lanes have few rows each.
+        """
+        if self._has_hidden or self._few_lanes is not None or len(self._lanes) < SCANNED_LANES_MIN:
+            return None
+        count = SCANNED_LANES_MIN
+        while True:
+            texts = self._index.db.execute(sql, {"wanted": wanted, "count": count}).fetchone()
+            lanes = json.loads(texts[0])
+            if len(lanes) < count:
+                return zip(lanes, *map(json.loads, texts[1:]), strict=True)
+            if count > SCANNED_ROWS_PER_LANE * len(set(lanes)):
+                return None
+            count *= SCAN_GROWTH
 
     def aliases(self, org: str, name: str) -> Sequence[str]:
         """The name, and the others that this organisation has for the same entity."""
@@ -255,12 +304,31 @@ class Lookups:
     def _lanes_at(self, name: str) -> list[int]:
         if len(self._lanes) == 1:
             return list(self._lanes)
-        if name not in self._present:
+        if name in self._present:
+            return self._present[name]
+        if (links := self._scan(_LINK_SCAN_SQL, name)) is not None:
+            self._present[name] = self._readable(self._note_groups(name, links))
+        else:
             sql = _LANES_SQL if self._few_lanes is None else _FEW_LANES_SQL
             values = {"wanted": json.dumps([name]), "lanes": json.dumps(self._few_lanes)}
             rows = self._index.db.execute(sql, values | {"name": name})
             self._present[name] = self._readable(number for (number,) in rows)
         return self._present[name]
+
+    def _note_groups(self, name: str, links: Iterable[tuple[Any, ...]]) -> set[int]:
+        """Returns the readable lanes of scanned links, and spares `_load_groups` most of them."""
+        present = set()
+        shown = set()
+        for number, relation, end, hlc in links:
+            if number in self._lanes:
+                present.add(number)
+                if hlc > self._expired_hlc(number):
+                    shown.add((number, relation, end))
+        for number, rows in groupby(sorted(shown), itemgetter(0)):
+            groups = [Group(name, relation, end, self._lanes[number]) for _, relation, end in rows]
+            if len(groups) < RELATION_COUNT_MAX:
+                self._groups[name, number] = groups
+        return present
 
     def _readable(self, numbers: Iterable[int]) -> list[int]:
         return sorted(filter(self._lanes.get, numbers), key=self._lanes.__getitem__)
@@ -451,6 +519,17 @@ def _rows_sql(end: End, has_hidden: bool) -> str:
     )
 
 
+_TERM_SCAN_SQL: Final = """
+    SELECT json_group_array(lane), json_group_array(name), json_group_array(first_hlc)
+    FROM (SELECT lane, name, first_hlc FROM terms WHERE key = :wanted
+        ORDER BY lane, word_count, name LIMIT :count)"""
+_LINK_SCAN_SQL: Final = """
+    SELECT json_group_array(lane), json_group_array(relation), json_group_array(side),
+        json_group_array(hlc)
+    FROM (SELECT lane, relation, 'subject' AS side, hlc FROM links INDEXED BY groups_by_subject
+        WHERE subject = :wanted
+        UNION ALL SELECT lane, relation, 'object', hlc FROM links INDEXED BY groups_by_object
+        WHERE object = :wanted LIMIT :count)"""
 _FEW_LANES_SQL: Final = """SELECT value FROM json_each(:lanes)
     WHERE EXISTS (SELECT 1 FROM links WHERE subject = :name AND lane = value)
     OR EXISTS (SELECT 1 FROM links WHERE object = :name AND lane = value)"""

@@ -273,3 +273,30 @@ def test_a_link_is_found_in_any_of_many_namespaces(graph):
     found = Lookups(View(graph, scope), EVERY_LINK, NOW_MS)
     chosen = choose_links(found, Question("Who is Atlas insured by?", WORD_MODEL))
     assert chosen.facts[0][0].object == "Osprey"
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("rows_per_lane", [2, 100])
+def test_scanning_many_namespaces_finds_what_seeking_each_does(
+    graph, seed, rows_per_lane, monkeypatch
+):
+    monkeypatch.setattr(lookups, "SCANNED_ROWS_PER_LANE", rows_per_lane)
+    stream = Stream(ZERO, f"lanes {seed}")
+    names = many("home/t{:03}", 60)
+    written = history(stream, 300)
+    feed(graph, [statement(x.body, x.at_ms, x.org, names[stream.below(60)]) for x in written])
+    graph.link(*many("b {0},r{0},b", 12), namespace=names[0])  # a crowded term
+
+    def answers(scope):
+        found = Lookups(View(graph, scope), EVERY_LINK, NOW_MS)
+        questions = "b", "r of r of c", "d and e"
+        chosen = [choose_links(found, Question(text, WORD_MODEL)) for text in questions]
+        return chosen, found.limit_count, found.crowded_terms
+
+    for expired_ms, as_of_ms in ((0, None), (0, 12), (8, None)):
+        scope = Scope(tuple((name, expired_ms) for name in names[:50]), as_of_ms=as_of_ms)
+        scanned = answers(scope)
+        with monkeypatch.context() as patch:
+            patch.setattr(lookups, "SCANNED_LANES_MIN", 1_000)
+            assert scanned == answers(scope)
+        assert any(answer.facts for answer in scanned[0])
