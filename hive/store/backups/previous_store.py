@@ -17,7 +17,7 @@ from hive.errors import MalformedFrame, StateError, StoreError
 from hive.memory.deltas.authority import OrgOf
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Header
 from hive.memory.deltas.expiry import expires_at_ms
-from hive.memory.deltas.log import State
+from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import first_signed_ms
 from hive.protocol.limits.quota import NOTHING_COUNTED
 from hive.protocol.persistence.cut_off import predecessors
@@ -132,10 +132,15 @@ class _Pass:
         has_other_text = False
         for delta in self._contents():
             checkpoint()
-            is_erased = self._is_forgotten(delta) or self._has_ended(delta)
-            if delta.body and is_erased:
+            own = store.delta_to_show(delta.id)
+            found = own or store.cut_off(delta.id)
+            has_text = bool(found and found.delta.body)
+            is_forgotten = self._is_forgotten(delta, has_text)
+            if not delta.body:
+                continue
+            if is_forgotten or self._has_ended(delta, own, has_text):
                 erased.append(delta.id)
-            elif delta.body and not self._has_text(delta.id):
+            elif not has_text:
                 has_other_text = True
                 self._note_remaining(delta.header)
         # A restore hands the outbox over, so a write that has left it was sent or erased.
@@ -158,34 +163,36 @@ class _Pass:
     def _contents(self) -> Iterator[Delta]:
         """Every delta that can have a text. A version follows the one that it replaces."""
         last = Row(0)
-        while page := self._previous.rows_after(last, _PAGE_COUNT):
+        while page := self._previous.rows_after(last, _PAGE_COUNT, with_proof=False):
             last = Row(page[-1].row)
             yield from (x.delta for x in page if x.delta.header.kind not in PERMANENT_KINDS)
         cut_off = (kept.delta for kept in all_cut_offs(self._previous))
         yield from (delta for delta in cut_off if delta.header.kind not in PERMANENT_KINDS)
 
-    def _has_text(self, id: DeltaId) -> bool:
-        found = self._store.delta(id) or self._store.cut_off(id)
-        return bool(found and found.delta.body)
+    def _is_forgotten(self, delta: Delta, has_text: bool) -> bool:
+        """A forget could not name the later versions that only the previous store has.
 
-    def _is_forgotten(self, delta: Delta) -> bool:
-        """A forget could not name the later versions that only the previous store has."""
+        `has_text` says whether the node's own store has the delta's body.
+        """
         header = delta.header
         place = header.namespace, self._org_of(RecordId(header.leaf))
         is_named = any(x.binds(header, self._org_of) for x in self._store.forgets_of(delta.id))
         is_later = any(self._forgotten.get(id) == place for id in predecessors(header))
-        is_forgotten = is_named or (is_later and not self._has_text(delta.id))
+        is_forgotten = is_named or (is_later and not has_text)
         if is_forgotten and not self._previous.forgets_of(delta.id):
             self._forgotten[delta.id] = place
         return is_forgotten
 
-    def _has_ended(self, delta: Delta) -> bool:
-        """Whether the node has erased a delta for another reason, or would if it had it."""
+    def _has_ended(self, delta: Delta, own: Held | None, has_text: bool) -> bool:
+        """Whether the node has erased a delta for another reason, or would if it had it.
+
+        `own` is the delta as the node's own store has it.
+        """
         if any_covers_namespace(self._retired, delta.header.namespace):
             return True
-        if not self._has_text(delta.id) and self._is_expired(delta.header):
+        if not has_text and self._is_expired(delta.header):
             return True
-        if held := self._store.delta(delta.id):
-            return held.state is State.FORGOTTEN or is_dropped(self._store, held)
+        if own:
+            return own.state is State.FORGOTTEN or is_dropped(self._store, own)
         kept = self._store.cut_off(delta.id)
         return bool(kept and kept.row)

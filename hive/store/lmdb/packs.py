@@ -119,8 +119,10 @@ class Pack:
             delta = Delta(id, header, header_bytes, proof, self.bodies[nth], receipt)
             return Held(first_row + nth, delta, self.state_at(nth))
 
-    def all_held(self, first_row: int) -> list[Held]:
-        return [self.held_at(first_row, nth) for nth in range(len(self.bodies))]
+    def all_held(self, first_row: int, *, with_proof: bool = True) -> list[Held]:
+        return [
+            self.held_at(first_row, nth, with_proof=with_proof) for nth in range(len(self.bodies))
+        ]
 
     def _fields(self, nth: int) -> _Fields:
         return _Fields(*_decode(self._rows[nth]))
