@@ -117,6 +117,8 @@ _JOINT: Final = re.compile(
     r"(?<=[a-z\d])(?=[A-Z][A-Za-z])|(?<=[A-Z])(?=[A-Z][a-z]{2})|(?<=[A-Za-z]{2})(?=\d)"
 )
 """Where the parts of `refreshToken`, `HTTPServer` and `python3` meet."""
+_POSSIBLE_JOINT: Final = re.compile(r"[A-Z\d](?<=[A-Za-z\d].)")
+"""A text with a `_JOINT` has this too, which is much faster to search for."""
 _HEXADECIMAL: Final = re.compile(r"[0-9a-f]{4,}|[0-9A-F]{4,}")
 _WORD: Final = re.compile(r"[^\W_]+")
 _SHORT_WORD: Final = re.compile(r"\b[a-z]{1,2}\b")
@@ -373,6 +375,8 @@ def without_plain_words(text: str) -> str:
 
 def _name_parts(text: str) -> list[int]:
     """The terms that a text gains if its joined names are written apart, as `go 1.22.3`."""
+    if not _POSSIBLE_JOINT.search(text):
+        return []
     words = [
         word
         for word in text.split()

@@ -101,8 +101,11 @@ def detect(text: str) -> Language:
         words = split_elisions(sample).split()
     if words and words[0].istitle():  # any later capital marks a name, as in "Los Angeles"
         words[0] = words[0].lower()
-    if not (votes := Counter(chain.from_iterable(map(_votes, dict.fromkeys(words))))):
+    if not (ballots := list(filter(None, map(_votes, dict.fromkeys(words))))):
         return Language(ENGLISH)
+    if all(ENGLISH in ballot for ballot in ballots):  # the usual case, which needs no count
+        return _PLAIN_ENGLISH
+    votes = Counter(chain.from_iterable(ballots))
     if (most := max(votes.values())) == votes[ENGLISH]:
         return _PLAIN_ENGLISH
     leaders = tuple(code for code in (*LETTERS, OTHER) if votes[code] == most)[:CANDIDATES_MAX]

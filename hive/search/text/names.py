@@ -29,6 +29,8 @@ _LINK: Final = " (?:of the|of|the|de|del|la|da|du|van|von|der|for|and|&) "
 _NAME: Final = re.compile(f"{_CAPITALISED}(?>(?:(?:{_LINK}| ){_CAPITALISED}| \\d++\\b)*)")
 _LINKS: Final = re.compile(_LINK)
 _IDENTIFIER: Final = re.compile(r"\b[a-z]++(?:[-_]?\d|_)[\w-]*+")
+_DIGIT_OR_UNDERSCORE: Final = re.compile(r"[\d_]")
+"""Every `_IDENTIFIER` has one."""
 _TITLE: Final = re.compile(r"[#\s]*+([^\n:(,]{1,100}+)(?:[(,][^\n:]{0,60}+)?(?:\n|: )")
 _WORD: Final = re.compile(r"[^\W_]+")
 
@@ -41,7 +43,9 @@ def name_terms(text: str) -> list[int]:
     subjects = [each for each in (title and title[1], opening and opening[0]) if each]
     phrases = _NAME.findall(text)
     phrases += [part for each in phrases if " " in each for part in _LINKS.split(each)]
-    codes = _IDENTIFIER.findall(without_plain_words(text))
+    codes = (
+        _IDENTIFIER.findall(without_plain_words(text)) if _DIGIT_OR_UNDERSCORE.search(text) else []
+    )
     found = [term | 1 for term in map(_term, subjects) if term]
     found += map(_term, dict.fromkeys([*subjects, *phrases, *codes]))
     return list(dict.fromkeys(filter(None, found)))[:NAME_COUNT_MAX]
