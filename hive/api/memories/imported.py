@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 
 import trio
 
-from hive.api.calls.call import Call
+from hive.api.calls.call import BATCH_BYTES, BATCH_COUNT, Call
 from hive.api.calls.import_cache import Cached, Imported
 from hive.api.calls.readable import ReadableNamespaces
 from hive.api.lookup import version_ids
@@ -32,7 +32,6 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
-from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.protocol.ports import Row
 from hive.store.import_history import hash_name, hash_path, named_location
@@ -52,6 +51,10 @@ class _Claim(NamedTuple):
     is_named: bool
     """Its source has the wanted name or path. Otherwise only its file or folder has that name."""
     is_of_file: bool = False
+
+    @property
+    def delta_id(self) -> DeltaId:
+        return DeltaId(bytes.fromhex(self.id))
 
 
 class SourceHistory:
@@ -195,10 +198,24 @@ async def _with_versions(call: Call, entries: Sequence[Held]) -> Imported:
     versions: set[bytes] = set()
     for namespace, imported in memories.items():
         for batch in batched(imported, _BATCH_COUNT):
-            lives = await call.node.lives.of_all(namespace, call.node.own.org, batch, whole=True)
             versions.update(held.delta.id for held in batch)
-            versions.update(id for life in lives for id in life.stored_ids)
+            versions |= await call.node.lives.other_stored_ids(namespace, call.node.own.org, batch)
     return Imported(frozenset(versions), links)
+
+
+async def _with_deltas(
+    call: Call, claims: Sequence[_Claim]
+) -> AsyncIterator[tuple[_Claim, Held | None]]:
+    """Each claim with its stored delta. An import's deltas share blocks, which are decoded once."""
+    start = 0
+    while start < len(claims):
+        await trio.lowlevel.checkpoint()
+        batch = claims[start : start + BATCH_COUNT]
+        ids = [claim.delta_id for claim in batch]
+        loaded = call.node.store.deltas(ids, BATCH_BYTES, with_proof=False)
+        for pair in zip(batch, loaded, strict=False):
+            yield pair
+        start += len(loaded)
 
 
 async def _from_history(
@@ -213,6 +230,7 @@ async def _from_history(
     """
     node = call.node
     last_row = node.store.last_row()
+    has_reissues = bool(node.store.restored_pairs(1))
     absent: set[bytes] = set()
     is_wanted: dict[str, bool] = {}
 
@@ -227,15 +245,14 @@ async def _from_history(
         is_own = node.trust.org_of(RecordId(header.leaf)) == node.own.org
         return is_own and is_wanted[header.namespace]
 
-    def copies(claim: _Claim) -> list[Held]:
+    def copies(claim: _Claim, original: Held | None) -> list[Held]:
         """An agent can assign only its own entries to a source."""
-        id = DeltaId(bytes.fromhex(claim.id))
-        original = node.store.delta_to_show(id)
+        id = claim.delta_id
         if original is None:
             absent.add(id)
         elif not claim.agents <= {"", original.delta.header.author.hex()}:
             return []
-        reissues = map(node.store.delta_to_show, node.store.reissues_of(id))
+        reissues = map(node.store.delta_to_show, node.store.reissues_of(id) if has_reissues else ())
         return [
             held
             for held in (original or call.get(id), *reissues)
@@ -246,8 +263,8 @@ async def _from_history(
     found: dict[tuple[str, bool], list[Held]] = defaultdict(list)
     for names in histories:
         for source, claims in (await trio.to_thread.run_sync(read, names)).items():
-            for claim, held in zip(claims, await paced_map(copies, claims), strict=True):
-                found[source, claim.is_named] += held
+            async for claim, original in _with_deltas(call, claims):
+                found[source, claim.is_named] += copies(claim, original)
     entries = [held for source in sources for held in found[source, True] or found[source, False]]
     return Cached(
         await _with_versions(call, entries),

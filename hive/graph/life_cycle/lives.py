@@ -54,6 +54,13 @@ class LifeReader:
     def has_relatives(self, id: bytes) -> bool:
         return bool(self._table.with_relatives([id]))
 
+    def other_stored_ids(self, versions: Sequence[Held]) -> set[bytes]:
+        """The further stored versions of these memories. Most have none, and need no `Life`."""
+        ids = {held.delta.id for held in versions}
+        related = self._table.with_relatives(ids)
+        lives = (self.of(held, ALL) for held in versions if held.delta.id in related)
+        return {id for life in lives for id in life.stored_ids if id not in ids}
+
     def of_id(self, id: bytes, newest_count: int = 0) -> Life:
         held = self._index.deltas.delta(DeltaId(id))
         return self.of(held, newest_count) if held else Life((), 0)

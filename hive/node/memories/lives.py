@@ -68,6 +68,13 @@ class Lives:
             namespace, lambda reader: [reader.of(held, count) for held in versions], org=org
         )
 
+    async def other_stored_ids(
+        self, namespace: str, org: bytes, versions: Sequence[Held]
+    ) -> set[bytes]:
+        """See `LifeReader.other_stored_ids`. The versions are one organisation's."""
+        await self._order.settle([namespace])
+        return await self.read(namespace, lambda reader: reader.other_stored_ids(versions), org=org)
+
     async def keyed(
         self, namespace: str, org: bytes, keys: Sequence[str], *, whole: bool = False
     ) -> list[Life]:
