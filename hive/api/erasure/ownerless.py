@@ -18,6 +18,8 @@ from hive.protocol.erasure.receipts import erasable
 async def ownerless_versions(call: Call, id: str) -> list[Held]:
     """All versions and parts of the memory that an id names; none if its namespace has an owner."""
     node, digits = call.node, digits_of(id)
+    if not node.trust.revocation_index:  # an owner leaves by a revocation; see `departures`
+        return []
     octets = bytes.fromhex(digits[: len(digits) // 2 * 2])
     ids = {
         *node.store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX),
