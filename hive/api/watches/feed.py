@@ -31,8 +31,6 @@ from hive.protocol.ports import Row
 from hive.search.embedders.errors import ModelUnavailable
 
 SCAN_COUNT: Final = 32
-PLAIN_SCAN_COUNT: Final = 64
-"""Without a filter, a large page reads a whole block of the store at a time."""
 FEW_ROWS: Final = 8
 """A filtered feed that is further behind uses the summaries that it shares with other feeds."""
 SCAN_ROWS_MAX: Final = 65_536
@@ -210,8 +208,7 @@ class Feed:
         is_filtered = bool(self.topic or self.only)
         is_shared = is_filtered and last - at.row > FEW_ROWS and not has_verdicts
         while at.row < last and not work.is_spent:
-            wanted_count = 0 if is_filtered else min(PLAIN_SCAN_COUNT, self.count - len(found))
-            count = min(max(SCAN_COUNT, wanted_count), last - at.row)
+            count = min(SCAN_COUNT, last - at.row)
             compared = self.topic.compared_characters if self.topic else 0
             if is_shared and not node.stop.is_set():
                 batch, candidates = await self._shared_batch(count, work)
