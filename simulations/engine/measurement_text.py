@@ -32,7 +32,8 @@ def sample_text(shape: Mapping[str, int]) -> str:
     return (
         f"{shape['nodes_run']:,} of {shape['nodes']:,} nodes were run, with "
         f"{shape['whole_cells']:,} of {shape['cells']:,} cells whole. Means and counts of nodes "
-        "are scaled up; times and peaks are those of the nodes run."
+        "are scaled up. Times and peaks are those of the nodes run, and a whole run's are usually "
+        "higher, above all in a recovery."
     )
 
 

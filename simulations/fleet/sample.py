@@ -12,7 +12,8 @@ An election ranks each node by itself, so the nodes that run elect the same supe
 cell would. That holds only while a fault hits a partial cell entirely or not at all.
 
 A node of a partial cell has too few neighbours there. So its traffic within the cell is counted as
-that of its *counterpart*, a node with the same role in a whole cell.
+that of its *counterpart*, a node with the same role in a whole cell. The writes that it receives
+are its own, because it gets each once, whether its parent is inside the cell or outside.
 """
 
 from __future__ import annotations

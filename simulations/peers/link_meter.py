@@ -11,10 +11,11 @@ from ..engine.link_faults import Packet
 from ..engine.link_usage import CELL_SUPER_PEER, CLUSTER_SUPER_PEER, MEMBER, LinkUsage
 from .world.nodes import Node
 from .world.simulation import World
-from .world.traffic import kind_of
+from .world.traffic import RECEIVED_ONCE, kind_of
 
 _Bytes = dict[int, dict[tuple[int, bool], dict[str, int]]]
-"""By second, then by node number and whether it stayed within a cell, then by kind of traffic."""
+"""By second, then by node number and whether it depends on the size of the node's cell, then by
+kind of traffic. A node of a partial cell takes the part that does from its counterpart."""
 
 
 class LinkMeter:
@@ -42,9 +43,10 @@ class LinkMeter:
         self._sent[self._second][packet.source, is_in_cell][kind] += packet.bytes_count
         if packet.is_lost:
             return
+        depends_on_cell = is_in_cell and kind not in RECEIVED_ONCE
         for at_us in (packet.at_us, *packet.copies_at_us):
             second = (at_us - self._began_us) // SECOND_US
-            self._received[second][packet.destination, is_in_cell][kind] += packet.bytes_count
+            self._received[second][packet.destination, depends_on_cell][kind] += packet.bytes_count
 
     def end_second(self) -> None:
         """Must be called after each virtual second."""

@@ -8,11 +8,13 @@ from typing import Final
 from hive.errors import MalformedFrame
 from hive.memory.deltas.run import decode_run_typed
 from hive.protocol import events as ev
-from hive.protocol.messages import Deltas, Push
+from hive.protocol.messages import Deltas, Push, Records
 from hive.wire.schema import label_of_untrusted
 
 OTHER: Final = "other"
 """Handshakes, and the opening and closing of streams."""
+RECEIVED_ONCE: Final = frozenset({Push.LABEL, Deltas.LABEL, Records.LABEL})
+"""Writes and trust records. A node needs one copy of each, however many neighbours it has."""
 _DATAGRAMS: Final = {
     ev.MEMBERSHIP: "membership",
     ev.CLUSTER_RING: "membership",

@@ -65,3 +65,16 @@ def test_a_seed_repeats_and_the_outcome_says_what_was_run():
     assert first.digest == second.digest
     assert (first.shape["nodes"], first.shape["cells"], first.shape["whole_cells"]) == (48, 3, 1)
     assert 16 + 2 * 3 <= first.shape["nodes_run"] <= 16 + 2 * 6
+
+
+def test_a_super_peer_of_a_partial_cell_receives_each_shared_write():
+    """Its parent may be in its cell, while the parent of its counterpart is outside."""
+    settings = {"nodes": "120", "cells": "4", "whole_cells": "1", "shared_percent": "100"}
+    without_outage = SCENARIO.partition("[[events]]")[0]
+    scenario = with_settings(parse(without_outage, "validation"), settings | {"inject_s": "10"})
+    links = run(case_of(scenario, 2)).to_plain()["measurements"]["links"]
+    member, super_peer = (
+        links[role]["received"]["by_kind"]["push"]["mean_per_s"]
+        for role in ("member", "cell_super_peer")
+    )
+    assert super_peer == pytest.approx(member, rel=0.2)
