@@ -102,6 +102,8 @@ class HiveStore(BaseStore):
     ) -> None:
         self._items = Collection(client, "langgraph.store", namespace, scope_id, durability)
         self._may_refresh = True
+        self._was_approximate = False
+        """Whether the latest recall was. The next query then skips a recall that it cannot use."""
         self._refreshed, self._compared = _RecentIds(), _RecentIds()
         self._waiting: deque[tuple[Op, Future[Result]]] = deque()
         self._fields, self.ttl_config = fields, ttl
@@ -210,16 +212,18 @@ class HiveStore(BaseStore):
         """The hits of a query, whose scores it adds to `scores`.
 
         One recall up to the end of the page usually starts with the hits of the earlier pages.
-        Where it may not, every page repeats the same recalls, of one, two, four pages and so on,
+        Where it may not, every page repeats the same recalls, of one, three, nine pages and so on,
         and takes from each only the new hits.
         """
 
         @cache
         def recall(count: int) -> Recollection:
-            return self._items.recall(op.query, prefix, where=wanted.where, count=count)
+            found = self._items.recall(op.query, prefix, where=wanted.where, count=count)
+            self._was_approximate = not found["exact"]
+            return found
 
         count = min(op.offset + op.limit, RANKED_COUNT_MAX)
-        if not _extends_shorter_recalls(recall(count)):
+        if self._was_approximate or not _extends_shorter_recalls(recall(count)):
             count = min(op.limit, RANKED_COUNT_MAX)
         while True:
             hits = recall(count)["hits"]
@@ -229,7 +233,7 @@ class HiveStore(BaseStore):
                     yield hit
             if len(hits) < count or count == RANKED_COUNT_MAX:
                 return
-            count = min(2 * count, RANKED_COUNT_MAX)
+            count = min(3 * count, RANKED_COUNT_MAX)
 
     def _load(self, memories: Iterable[Memory], count: int, touched: list[Memory]) -> list[Memory]:
         """The first `count` whole items. The last is refreshed first, which keeps their order."""
