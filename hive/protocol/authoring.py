@@ -17,9 +17,9 @@ reply waits for a renewal.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import field, replace
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
 from hive.batches import batched
@@ -414,9 +414,7 @@ class Authoring(Component):
         job.parked_until_us = 0
         if any(request.fence and not request.fence(now.monotonic_us) for request in job.requests):
             return self._fail(job, FENCED)
-        drafts = [draft for request in requests or job.requests for draft in request.drafts][
-            :BATCH_COUNT_MAX
-        ]
+        drafts = _next_batch(requests or job.requests)
         newest, wall_us = self._time(now, drafts)
         head = self._head(job)
         if refusal := self._log_refusal(job, head, now):
@@ -655,6 +653,17 @@ def log_ahead(head: Head) -> Refusal:
     return Refusal(
         refusals.LOG_AHEAD, f"{head.namespace} is blocked until {iso_time(hlc_wall_ms(head.hlc))}"
     )
+
+
+def _next_batch(requests: Iterable[_Request]) -> list[Draft]:
+    """A request that fits one batch is never divided, so a crash stores all of it or none."""
+    drafts: list[Draft] = []
+    for request in requests:
+        room = BATCH_COUNT_MAX - len(drafts)
+        if room < len(request.drafts) <= BATCH_COUNT_MAX:
+            break
+        drafts += islice(request.drafts, room)
+    return drafts
 
 
 def _report_composed(requests: Sequence[_Request], batch: Unsigned) -> None:

@@ -191,3 +191,16 @@ def test_a_corrupted_body_is_not_sent_and_its_log_still_replicates() -> None:
     assert [bool(each.delta.body) for each in held if each is not None] == [False, True]
     refused = [each for each in other.news if isinstance(each, ev.RefusedNews)]
     assert "body_mismatch" not in {each.refusal.reason.code for each in refused}
+
+
+def test_a_command_that_fits_one_batch_is_signed_whole_behind_other_writes() -> None:
+    """A crash between two batches would otherwise store only a part of it."""
+    world, node, agent = alone()
+    requests = [
+        world.remember(node, agent, *(f"item {number} of list {count}" for number in range(count)))
+        for count in (1, 60, 16)
+    ]
+    world.run(2)
+    last = node.answers[requests[-1]]
+    assert isinstance(last, Authored)
+    assert len({node.store.delta(id).delta.proof.signature for id in last.ids}) == 1
