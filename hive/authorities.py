@@ -17,8 +17,8 @@ def client_context(ca_file: Path | str | None, base: Path | None = None) -> ssl.
 def accepting_private_authorities(context: ssl.SSLContext) -> ssl.SSLContext:
     """Makes the context verify as curl does: the chain, the dates and the name.
 
-    Python 3.13 also checks the certificates' form, which refuses many private authorities, such as
-    one without a key usage. Before 3.13, Python refuses an intermediate authority as the anchor.
+    By default Python also checks the certificates' form, which refuses many private authorities,
+    such as one without a key usage. An intermediate authority may be the anchor.
     """
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT

@@ -1,4 +1,4 @@
-"""Slices a sequence into batches. Python has `itertools.batched` only from 3.12 on."""
+"""Slices a sequence into batches. Unlike `itertools.batched`, a batch keeps the sequence's type."""
 
 from __future__ import annotations
 

@@ -1,15 +1,13 @@
-"""System calls that differ between Linux and macOS, or between Python versions."""
+"""System calls that differ between Linux and macOS."""
 
 from __future__ import annotations
 
 import errno
 import fcntl
-import mmap
 import os
 import resource
 import struct
 import sys
-import weakref
 from pathlib import Path
 from typing import Final
 
@@ -25,7 +23,7 @@ DESCRIPTOR_RESERVE_COUNT: Final = 384
 
 
 def exists(path: Path) -> bool:
-    """Raises `PermissionError` where `Path.exists` returns False from Python 3.14 on."""
+    """Like `Path.exists`, but raises `PermissionError` where that would return False."""
     try:
         path.stat()
     except (FileNotFoundError, NotADirectoryError):
@@ -79,26 +77,6 @@ def release_free_heap() -> None:
 
     if trim := getattr(ctypes.CDLL(None), "malloc_trim", None):
         trim(ctypes.c_size_t(0))
-
-
-def map_privately(descriptor: int, size_bytes: int) -> memoryview:
-    """Maps the start of a file, copy-on-write, until its last view is freed. Raises `OSError`.
-
-    Before Python 3.13, `mmap.mmap` would keep a descriptor open for each mapping.
-    """
-    import ctypes
-
-    libc = ctypes.CDLL(None, use_errno=True)
-    libc.mmap.restype = ctypes.c_void_p
-    size = ctypes.c_size_t(size_bytes)
-    protection = mmap.PROT_READ | mmap.PROT_WRITE
-    address = libc.mmap(None, size, protection, mmap.MAP_PRIVATE, descriptor, ctypes.c_long(0))
-    if address == ctypes.c_void_p(-1).value:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    mapped = (ctypes.c_ubyte * size_bytes).from_address(address)
-    unmap = weakref.finalize(mapped, libc.munmap, ctypes.c_void_p(address), size)
-    unmap.atexit = False  # other threads may still read it
-    return memoryview(mapped).cast("B")
 
 
 def peak_resident_bytes() -> int:

@@ -1,7 +1,6 @@
-"""A private authority without a key usage, which Python 3.13 refuses by default."""
+"""A private authority without a key usage, which Python refuses by default."""
 
 import ssl
-import sys
 import threading
 from datetime import datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -27,14 +26,7 @@ def certificate(name, key, signer, extension, issuer="ca"):
 
 
 @pytest.fixture
-def url(tmp_path, monkeypatch):
-    def strict_context(real=ssl.create_default_context, **options):
-        context = real(**options)
-        context.verify_flags |= ssl.VERIFY_X509_STRICT
-        return context
-
-    if sys.version_info < (3, 13):
-        monkeypatch.setattr(ssl, "create_default_context", strict_context)
+def url(tmp_path):
     ca, other, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(3))
     for name, signer in (("ca.pem", ca), ("other.pem", other)):
         is_authority = x509.BasicConstraints(True, None)

@@ -54,7 +54,7 @@ USES = {
     "copy": lambda cls: copy.deepcopy(cls(x=1)),
     "signature": inspect.signature,
     "layout": lambda cls: (cls.__match_args__, cls.__dataclass_params__, cls.__slots__),
-    "members": lambda cls: sorted(vars(cls).keys() - {"__weakref__"}),  # 3.11.2 leaves a dead one
+    "members": lambda cls: sorted(vars(cls)),
     "plain subclass": lambda cls: type("Child", (cls,), {})(x=1),
     "frozen subclass": lambda cls: inherited(cls, frozen=True),
     "mutable subclass": lambda cls: inherited(cls, frozen=False),

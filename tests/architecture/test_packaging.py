@@ -45,7 +45,7 @@ def test_every_dependency_has_an_upper_bound():
         assert {part.operator for part in each.specifier} & {"<", "<=", "==", "~="}, each
 
 
-@pytest.mark.parametrize("python", ["3.11", "3.14"])
+@pytest.mark.parametrize("python", ["3.14", "3.15"])
 @pytest.mark.parametrize(("system", "machine"), [("linux", "x86_64"), ("darwin", "arm64")])
 def test_pins_satisfy_the_declared_dependencies(system, machine, python):
     environment = {"sys_platform": system, "platform_machine": machine}

@@ -18,7 +18,6 @@ import pytest
 import trio
 from mcp import Client, StdioServerParameters
 
-from hive.search.embedders.static import StaticEmbedder
 from tests.docs.docs_pages import Shell, Step, retried
 
 pytestmark = pytest.mark.slow
@@ -67,7 +66,6 @@ def install(tmp_path_factory):
     """Installs hive from a source in place of the previous one, and returns its command."""
     venv = tmp_path_factory.mktemp("venv")
     run(sys.executable, "-m", "venv", "--without-pip", venv)
-    # The pinned pip resolves the dependencies three times as fast as Python 3.11's own.
     pip = (sys.executable, "-m", "pip", "--python", venv / "bin/python")
 
     def install_from(source):
@@ -132,26 +130,17 @@ def test_uv_installs_a_working_mcp_server_from_a_git_url(repository, tmp_path, m
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14"])
 @pytest.mark.parametrize(
     "platform", ["x86_64-manylinux_2_28", "aarch64-manylinux_2_28", "aarch64-apple-darwin"]
 )
-def test_every_dependency_but_hnswlib_has_a_wheel(platform, python, tmp_path):
+def test_every_dependency_but_hnswlib_has_a_wheel(platform, tmp_path):
     """Installers take the newest allowed versions, so those must have the wheels."""
     declared = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
     wanted = tmp_path / "requirements.in"
     wanted.write_text("\n".join(each for each in declared if not each.startswith("hnswlib")))
+    python = (ROOT / ".python-version").read_text().strip()
     target = ("--python-platform", platform, "--python-version", python)
     resolve = (*UV, "pip", "compile", wanted, "--no-header", "--no-annotate", *target)
     with_wheels = run(*resolve, "--only-binary", ":all:", cwd=tmp_path)
     assert "wordllama==" in with_wheels
     assert with_wheels == run(*resolve, cwd=tmp_path)
-
-
-@pytest.mark.release
-def test_the_default_model_is_the_same_in_the_wheel_for_other_platforms(tmp_path):
-    run(*UV, "pip", "install", "--no-deps", "--target", tmp_path, "wordllama==0.2.2.post0")
-    texts = [*(ROOT / "README.md").read_text().splitlines(), "Насос 七号 größer"]
-    other = StaticEmbedder(tmp_path / "wordllama").embed(texts)
-    assert other.any()
-    assert (other == StaticEmbedder().embed(texts)).all()

@@ -26,7 +26,7 @@ def line_of(tool):
 
 
 def main(path):
-    tokenizer = Tokenizer.from_file(path)
+    tokenizer = Tokenizer.from_file(path).compile()
     for profile in PROFILES:
         table = lean_tools(recorded()) if profile == "lean" else tools(profile, recorded())
         text = "\n".join(map(line_of, table.values()))

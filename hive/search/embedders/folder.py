@@ -53,7 +53,7 @@ class FolderModel:
             with self._loading:
                 loaded = self._loaded = self._loaded or self._load()
             vectors = np.array([_run(*loaded, text) for text in texts], np.float32)
-        except Exception as error:  # tokenizers and onnxruntime raise nothing more specific
+        except Exception as error:  # onnxruntime raises nothing more specific
             message = f"cannot run the model {self._folder.name}: {str(error)[:200]}"
             raise ModelUnavailable(message, hint=FOLDER_HINT) from error
         if not (np.isfinite(vectors).all() and vectors.any(axis=1).all()):
@@ -62,11 +62,11 @@ class FolderModel:
 
     def _load(self) -> tuple[Any, Any, list[Step]]:
         """The tokenizer, the session, and the steps from the tokens' states to a vector."""
-        from tokenizers import Tokenizer, normalizers
+        from tokenizers import Tokenizer, Truncation, normalizers
 
         config, own = self._json("config.json"), self._json("sentence_bert_config.json")
-        tokenizer = Tokenizer.from_file(str(self._folder / TOKENIZER))
-        tokenizer.no_padding()
+        tokenizer = Tokenizer.from_file(self._folder / TOKENIZER)
+        tokenizer.padding = None
         if own.get("do_lower_case"):
             both = normalizers.Lowercase(), tokenizer.normalizer
             tokenizer.normalizer = normalizers.Sequence([each for each in both if each is not None])
@@ -74,7 +74,7 @@ class FolderModel:
             self._json("tokenizer_config.json").get("model_max_length") or TOKENS_MAX,
             config.get("max_position_embeddings") or TOKENS_MAX,
         )
-        tokenizer.enable_truncation(int(min(TOKENS_MAX, window)))
+        tokenizer.truncation = Truncation(int(min(TOKENS_MAX, window)))
         graph: str | bytes = str(self._weights)
         if self._weights.name == WEIGHTS:
             positions = config.get("position_embedding_type", "absolute")
@@ -87,12 +87,12 @@ class FolderModel:
             graph = minilm_onnx.build_unpooled(self._weights, config["num_attention_heads"])
         session = open_session(graph)
         if any(each.name == SENTENCE_OUTPUT for each in session.get_outputs()):
-            return tokenizer, session, [np.ravel]  # the export includes the later modules
+            return tokenizer.compile(), session, [np.ravel]  # the export includes the later modules
         modules = [{"type": "Pooling", "path": "1_Pooling"}]
         if (listing := self._folder / "modules.json").is_file():
             modules = json.loads(listing.read_bytes())
         steps = [self._step(each["type"].rpartition(".")[2], each["path"]) for each in modules]
-        return tokenizer, session, steps
+        return tokenizer.compile(), session, steps
 
     def _step(self, kind: str, path: str) -> Step:
         config = self._json(f"{path}/config.json") if kind in ("Pooling", "Dense") else {}

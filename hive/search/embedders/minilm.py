@@ -50,7 +50,8 @@ class Encoder:
         with self._loading:
             tokenizer, session = self._loaded = self._loaded or self._load()
         clean = (text[:CHARACTERS_MAX].encode("utf-8", "replace").decode() for text in texts)
-        tokens = tokenizer.encode(*(_CAMEL.sub(r"\1 \2", text) for text in clean))
+        spaced = [_CAMEL.sub(r"\1 \2", text) for text in clean]
+        tokens = tokenizer.encode(spaced if len(spaced) > 1 else spaced[0])
         inputs = {minilm_onnx.INPUT: np.array(tokens.ids, dtype=np.int64)}
         if len(texts) > 1:
             inputs[minilm_onnx.SEGMENTS] = np.array(tokens.type_ids, dtype=np.int64)
@@ -61,17 +62,18 @@ class Encoder:
         model, folder = self._model, self._model.locate(self._folder)
         graph = graph_bytes(folder / WEIGHTS, self._cache / f"{model.name}.int8-2", model)
 
-        from tokenizers import Tokenizer
+        from tokenizers import Tokenizer, Truncation
 
         try:
-            tokenizer = Tokenizer.from_file(str(folder / TOKENIZER))
-        except Exception as error:  # tokenizers raises nothing more specific
+            tokenizer = Tokenizer.from_file(folder / TOKENIZER)
+            tokenizer.padding = None
+            tokenizer.truncation = Truncation(model.tokens_max)
+            compiled = tokenizer.compile()
+        except (OSError, ValueError) as error:
             raise ConfigError(
                 f"cannot read {folder / TOKENIZER}: {error}", hint=model.hint
             ) from error
-        tokenizer.no_padding()
-        tokenizer.enable_truncation(model.tokens_max)
-        return tokenizer, open_session(graph)
+        return compiled, open_session(graph)
 
 
 def open_session(graph: bytes | str) -> Any:

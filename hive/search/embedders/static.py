@@ -34,9 +34,7 @@ from hive.errors import ConfigError
 WEIGHTS_FILE = "weights/l2_supercat_256.safetensors"
 WEIGHTS_SHA256 = "64b47a2dc493cb8e85944076601189739852d7b64e0e1eedcb1937a251cd9fd5"
 VOCABULARY_FILE = "tokenizers/l2_supercat_tokenizer_config.json"
-VOCABULARY_SHA256 = "93248f2a9ec36c7b35f700a033d5f36228aae48db61aee31007fa49062cdeb68"
-PURE_WHEEL_VOCABULARY_SHA256 = "bf467c9e0f536bda271283c6ef85eb1a943e3196b621c8a912d64953b205df83"
-"""wordllama 0.2.2.post0 installs on every platform. It has the same weights and the same pieces."""
+VOCABULARY_SHA256 = "bf467c9e0f536bda271283c6ef85eb1a943e3196b621c8a912d64953b205df83"
 PIECES_COUNT = 32_000
 DIMENSIONS = 256
 TABLE_SCALE = 16
@@ -270,20 +268,20 @@ def _read_model(directory: Path) -> tuple[NDArray[np.int8], dict[str, int]]:
     return table, ids
 
 
-def _checked(path: Path, *expected_sha256: str) -> Path:
+def _checked(path: Path, expected_sha256: str) -> Path:
     try:
         with path.open("rb") as file:
             found = hashlib.file_digest(file, "sha256").hexdigest()
     except OSError as error:
         raise ConfigError(f"cannot read {path.name}: {error.strerror}", hint=_HINT) from None
-    if found not in expected_sha256:
+    if found != expected_sha256:
         raise ConfigError(f"{path.name} is not the file hive expects", hint=_HINT)
     return path
 
 
 def _read_vocabulary(path: Path) -> dict[str, int]:
     # The hash fixes the layout, so the list of merges, two thirds of the file, need not be parsed.
-    document = _checked(path, VOCABULARY_SHA256, PURE_WHEEL_VOCABULARY_SHA256).read_bytes()
+    document = _checked(path, VOCABULARY_SHA256).read_bytes()
     start = document.index(b"{", document.index(b'"vocab":'))
     text = document[start : document.index(b'"merges":', start)].decode()
     ids: dict[str, int] = json.JSONDecoder().raw_decode(text)[0]

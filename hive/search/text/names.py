@@ -20,7 +20,6 @@ SCANNED_CHARACTERS_MAX: Final = 8_192
 
 _ACCENTED_CAPITALS: Final = "".join(filter(str.isupper, map(chr, range(0xC0, 0x180))))
 """Latin Extended-A alternates capitals with small letters, so no range describes them."""
-# Atomic groups, because Python 3.11.2 matches too much with a possessive quantifier on a group.
 _CAPITALISED: Final = (
     f"[A-Z{_ACCENTED_CAPITALS}\u0386-\u03ab\u0400-\u042f](?<!\\w.)"
     "(?:\\.|\\w*+(?>(?:[-'\u2019](?!s\\b)\\w++)*))"

@@ -25,7 +25,6 @@ Source: TypeAlias = tuple[int, int, bytes]
 PEER_COUNT_MAX: Final = 16_384
 UNANSWERED_COUNT_MAX: Final = 32
 """After this many sends without an arrival the kernel chooses again: the route may have changed."""
-_IP_PKTINFO: Final = 8  # Linux; Python names it from 3.12
 _CONTROL_BYTES: Final = 64
 _ANY: Final = bytes(4)
 
@@ -49,7 +48,7 @@ class SourceAddresses:
         if bound.family == socket.AF_INET6:
             bound.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
         else:
-            bound.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
+            bound.setsockopt(socket.IPPROTO_IP, socket.IP_PKTINFO, 1)
         self._socket = bound
         self._batch: deque[tuple[Address, Source]] = deque()
         self._request: tuple[Address, Source] | None = None

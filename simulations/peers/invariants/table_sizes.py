@@ -51,5 +51,5 @@ def _parts(owner: object) -> Iterator[tuple[str, Any]]:
     for cls in type(owner).__mro__:
         slots = cls.__dict__.get("__slots__", ())
         for name in (slots,) if isinstance(slots, str) else slots:
-            if name != "__weakref__" and hasattr(owner, name):  # reading it fails on Python 3.11.2
+            if hasattr(owner, name):
                 yield name, getattr(owner, name)

@@ -60,7 +60,7 @@ def test_batch_and_single_give_equal_vectors(texts: list[str]) -> None:
 def test_pieces_are_those_of_the_reference_tokenizer() -> None:
     tokenizers = pytest.importorskip("tokenizers")
     directory = module.installed_directory()
-    reference = tokenizers.Tokenizer.from_file(str(directory / module.VOCABULARY_FILE))
+    reference = tokenizers.Tokenizer.from_file(directory / module.VOCABULARY_FILE).compile()
     vocabulary = module.Vocabulary(module._read_vocabulary(directory / module.VOCABULARY_FILE))
     words = Path(module.__file__).read_text(encoding="utf-8").lower().split()
     words = [w for w in words if w.isalnum() and len(w) <= 40] + ["日本語", "größe", "ᚠᚢ"]

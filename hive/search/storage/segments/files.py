@@ -11,6 +11,7 @@ import json
 import os
 from collections.abc import Sequence
 from math import prod
+from mmap import ACCESS_COPY, mmap
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias
 from zlib import crc32
@@ -18,7 +19,6 @@ from zlib import crc32
 import numpy as np
 from numpy.typing import NDArray
 
-from hive import system
 from hive.files import replace_file
 from hive.search.storage.snapshots import Chunk, SnapshotBroken
 
@@ -63,7 +63,9 @@ class MappedFile:
                 self._status = os.fstat(opened.fileno())
                 if self._status.st_size < file.size_bytes:
                     raise SnapshotBroken(f"{file.name}: the file is too short")
-                mapped = system.map_privately(opened.fileno(), file.size_bytes)
+                mapped = memoryview(
+                    mmap(opened.fileno(), file.size_bytes, access=ACCESS_COPY, trackfd=False)
+                )
         except (FileNotFoundError, PermissionError) as error:
             raise SnapshotBroken(f"{file.name}: {error.strerror}") from None
         self._content = mapped
