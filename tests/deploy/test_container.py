@@ -1,6 +1,6 @@
 """Builds the Containerfile and runs a node from the image, without a registry or an engine.
 
-The base image is a stand-in: Debian 12 from `debootstrap`, with Debian's Python 3.11.
+The base image is a stand-in: Debian 12 from `debootstrap`, with conda-forge's Python.
 """
 
 import json
@@ -30,14 +30,17 @@ def run(*command):
 def make_base_image(buildah):
     container = buildah("from", "scratch")
     root = buildah("mount", container)
-    packages = "--include=ca-certificates,python3-dev,python3-venv,python-is-python3"
+    packages = "--include=ca-certificates"
     run("debootstrap", "--variant=minbase", packages, "bookworm", root)
     Path(root).chmod(0o755)
     run("chroot", root, "apt-get", "clean")
+    python = "python=" + BASE_IMAGE.partition(":")[2].partition("-")[0]
+    place = ("--prefix", f"{root}/opt/python", "--relocate-prefix", "/opt/python", "--always-copy")
+    run("micromamba", "create", "--yes", "--quiet", *place, "--channel", "conda-forge", python)
     # pip trusts the same authorities as on this machine, which may be behind a proxy.
     shutil.copy(ssl.get_default_verify_paths().cafile or CERTIFICATES, root + CERTIFICATES)
     Path(root, "etc/pip.conf").write_text(f"[global]\ncert = {CERTIFICATES}\n")
-    buildah("config", "--env", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", container)
+    buildah("config", "--env", "PATH=/opt/python/bin:/usr/sbin:/usr/bin:/sbin:/bin", container)
     buildah("commit", "--rm", container, BASE_IMAGE)
 
 
@@ -45,6 +48,7 @@ def make_base_image(buildah):
 def buildah_command(tmp_path, pytestconfig):
     require(pytestconfig, "buildah")
     require(pytestconfig, "debootstrap")
+    require(pytestconfig, "micromamba")
     if os.geteuid():
         pytest.skip("debootstrap needs root")
     storage = tmp_path / "storage"
