@@ -10,16 +10,14 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 from hive import Client, connect, initialise
 
-T = TypeVar("T")
 HIVE = (sys.executable, "-P", "-m", "hive.cli")
 ANY_PORT = "127.0.0.1:0"
 
 
-def wait_for(what: str, attempt: Callable[[], T]) -> T:
+def wait_for[T](what: str, attempt: Callable[[], T]) -> T:
     """Returns the first true result of `attempt`. News takes a moment to reach another node."""
     give_up_at = time.perf_counter() + 120
     while not (result := attempt()):

@@ -34,7 +34,7 @@ def work(node: Node) -> None:
             try:
                 attempt(hive, left[0], node.org)
                 left.popleft()
-            except (Conflict, Refused, ResourceError, TransportError):  # taken, or a node is down
+            except Conflict, Refused, ResourceError, TransportError:  # taken, or a node is down
                 left.rotate(-1)
                 time.sleep(0.1 / len(left))
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Protocol, Self, TypeVar
+from typing import Protocol, Self
 
 
 class _Sliceable(Protocol):
@@ -12,17 +12,13 @@ class _Sliceable(Protocol):
     def __getitem__(self, part: slice, /) -> Self: ...
 
 
-S = TypeVar("S", bound=_Sliceable)
-T = TypeVar("T")
-
-
-def batched(values: S, count: int) -> Iterator[S]:
+def batched[S: _Sliceable](values: S, count: int) -> Iterator[S]:
     """Consecutive slices of `count` values. The last may be shorter, and none is empty."""
     for start in range(0, len(values), count):
         yield values[start : start + count]
 
 
-def batched_by_size(
+def batched_by_size[T](
     values: Iterable[T], size_of: Callable[[T], int], size_max: int, count_max: int | None = None
 ) -> Iterator[list[T]]:
     """Batches whose sizes add up to at most `size_max`. A larger value gets its own batch."""

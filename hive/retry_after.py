@@ -35,6 +35,6 @@ def retry_after_s(headers: Mapping[str, str]) -> int | None:
 def _http_date(untrusted: str) -> datetime | None:
     try:
         date = parsedate_to_datetime(untrusted)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return date if date.tzinfo else date.replace(tzinfo=UTC)

@@ -26,7 +26,7 @@ def exists(path: Path) -> bool:
     """Like `Path.exists`, but raises `PermissionError` where that would return False."""
     try:
         path.stat()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     return True
 

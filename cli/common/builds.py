@@ -52,11 +52,11 @@ def outdated(home: Path) -> Build | None:
     """The running node's build, if it is not the installed one."""
     try:
         pid = int((home / PID_FILE).read_bytes())
-    except (OSError, ValueError):  # a node inside another program
+    except OSError, ValueError:  # a node inside another program
         return None
     try:
         running = Build(*json.loads((home / FILE).read_bytes()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         running = None
     if running is None or running.pid != pid:  # it recorded no build
         return Build(pid, 0, 0, False)

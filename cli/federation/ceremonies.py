@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -47,8 +47,6 @@ from ..common.session import Session
 from ..common.times import moment
 from .review import review
 from .revocations import revocation_shown
-
-T = TypeVar("T")
 
 _SELF_CONTAINED: Final = (RootRecord, RevocationRecord)
 """Proposals that need no federation file: they create a federation or carry their own evidence."""
@@ -310,7 +308,7 @@ def _content(path: Path) -> bytes:
     return read_file_bounded(path, PAGED_ARMOUR_BYTES_MAX)
 
 
-def _parsed(path: Path, read: Callable[[bytes], T]) -> T:
+def _parsed[T](path: Path, read: Callable[[bytes], T]) -> T:
     try:
         return read(_content(path))
     except MalformedFrame as error:

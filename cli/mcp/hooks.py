@@ -50,7 +50,7 @@ def read_event(stream: BinaryIO) -> Event:
     text = untrusted.decode("utf-8-sig", "replace")
     try:
         event = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         event = None
     if not isinstance(event, dict):
         return Event(PROMPT_EVENT, text)

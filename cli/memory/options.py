@@ -40,7 +40,7 @@ def _json_object(ctx: click.Context, param: click.Parameter, text: str | None) -
         return None
     try:
         found = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         found = None
     if not isinstance(found, dict):
         from hive.api.values import object_example

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -11,8 +11,6 @@ from ..common.flags import warn_ignored
 from ..common.inputs import Seconds
 from ..common.output import whose
 from ..common.session import Session
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 _EXPLANATIONS: Final = {
     "ok": "answered",
@@ -42,7 +40,7 @@ reach_option = click.option(
 )
 
 
-def reach_options(function: F) -> F:
+def reach_options[F: Callable[..., Any]](function: F) -> F:
     timeout = click.option(
         "--timeout",
         "timeout_s",

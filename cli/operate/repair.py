@@ -105,6 +105,7 @@ def repair(
     is_running = session.is_node_running()
     if is_running and (peers or discard):
         raise StateError("--peer and --discard need a stopped node", hint="run `hive down` first")
+    found: dict[str, Any]
     with session.explained("Checking every entry, and waiting for peers."):
         if is_running or dry_run:
             found = session.call("repair", **arguments) | {"rebuilt": False, "next_steps": []}

@@ -42,7 +42,7 @@ def rows_file(folder: Path | None, rows: Path | None) -> Path | None:
 def read_case(case_file: Path) -> Any:
     try:
         text = case_file.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         hint = "`hive simulate run --case FILE` writes one"
         raise ConfigError(f"{case_file}, line 1: not a case file", hint=hint) from None
     return module("sweeps.trial").parse_case(text)

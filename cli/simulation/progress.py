@@ -36,7 +36,7 @@ def run_with_progress(case: Any) -> Any:
         return module("sweeps.trial").run(case, on_second=advance, on_progress=advance)
 
 
-def _bars(totals: dict[str, int]) -> Generator[None, None, None]:
+def _bars(totals: dict[str, int]) -> Generator[None]:
     """Shows one bar after the other, and advances each time that it is resumed.
 
     A total of 0 is unknown, so that bar stays to the end.

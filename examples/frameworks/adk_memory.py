@@ -21,7 +21,7 @@ from hive_client.adapters.adk import HiveMemoryService
 class ScriptedModel(BaseLlm):
     async def generate_content_async(
         self, llm_request: LlmRequest, stream: bool = False
-    ) -> AsyncGenerator[LlmResponse, None]:
+    ) -> AsyncGenerator[LlmResponse]:
         is_told = "replaced in May" in str(llm_request)
         text = "Pump seven is new." if is_told else "I do not know."
         yield LlmResponse(content=Content(role="model", parts=[Part(text=text)]))

@@ -162,10 +162,10 @@ class ReadGate:
             raise Outdated
         if self._operation.is_feed:
             return {**result, "changes": list(self._current_changes(result["changes"], lost))}
-        result = _without(result, lost)
+        kept: View = _without(result, lost)
         if INDEX in lost:
-            result["warnings"] = [*result.get("warnings", ()), NAMES_LEFT_OUT]
-        return result
+            kept["warnings"] = [*kept.get("warnings", ()), NAMES_LEFT_OUT]
+        return kept
 
     def _acknowledgement(self, result: View) -> View:
         """A forget reports the text that it erased. Its caller must learn the outcome."""

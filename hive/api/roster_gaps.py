@@ -64,7 +64,7 @@ async def _is_log_current(node: Node) -> bool:
     try:
         with trio.fail_after(VOTER_WAIT_S):
             await read_index(node)
-    except (HiveError, trio.TooSlowError):
+    except HiveError, trio.TooSlowError:
         return False
     return True
 

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TypeVar
 
 from hive.api.calls.call import Call
 from hive.errors import NotFound, StoreError
 from hive.node.concurrency import turns
-
-T = TypeVar("T")
 
 
 async def deliver_to_standbys(call: Call, kind: str, effect: str = "") -> list[str]:
@@ -43,7 +40,7 @@ def not_stored(
     return StoreError(". ".join(facts), hint=hint)
 
 
-async def find_with_standbys(call: Call, find: Callable[[], Awaitable[T]]) -> T:
+async def find_with_standbys[T](call: Call, find: Callable[[], Awaitable[T]]) -> T:
     """Repeats `find` with the standbys' state if it raises `NotFound`.
 
     The final error names the standbys that were not reached, because they may have the item.

@@ -228,7 +228,7 @@ def _running_node(home: Path, patience_s: float | None, credentials: Credentials
     def attempt() -> Remote | None:
         try:
             return Remote(control_socket(home), patience_s, credentials)
-        except (ConnectionRefusedError, FileNotFoundError):  # a killed node leaves its socket
+        except ConnectionRefusedError, FileNotFoundError:  # a killed node leaves its socket
             return None
         except PermissionError as error:
             require_no_socket(home, error)

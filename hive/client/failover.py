@@ -19,7 +19,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from itertools import islice
 from pathlib import Path
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from hive.api.calls.arguments import ITEM_COUNT_MAX, MUST_SEE_TIMEOUT_S
 from hive.client.http import AsyncHttpLink, HttpLink, NotSent, http_options
@@ -41,8 +41,6 @@ CUT_OFF: Final = ("no_lease", "not_fresh", "replication_lag")
 """Refusals by a node that has lost contact with the others."""
 PROBE_INTERVAL_US: Final = 5 * SECOND_US
 
-L = TypeVar("L")
-
 
 def failover_options(
     tokens: Mapping[str, Token], patience_s: float | None, ca_file: Path | str | None
@@ -53,7 +51,7 @@ def failover_options(
     return [http_options(url, token, patience_s, ca_file) for url, token in tokens.items()]
 
 
-class _Rotation(Generic[L]):
+class _Rotation[L]:
     def __init__(self, links: Sequence[L], patience_s: float | None = None) -> None:
         self._links: Sequence[L] = links
         self._current = 0

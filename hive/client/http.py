@@ -55,7 +55,7 @@ class _Retries:
         try:
             pause_s = max(1, int(response.headers["retry-after"])) + jitter() / 2
             error = from_plain(response.json())
-        except (AttributeError, KeyError, TypeError, ValueError):
+        except AttributeError, KeyError, TypeError, ValueError:
             return None  # another error, or a proxy's: the call may have run
         self._left_s -= pause_s
         return pause_s if error.is_retryable and self._left_s > 0 else None

@@ -177,7 +177,7 @@ def responds(path: Path) -> bool:
     try:
         with closing(Remote(path, SILENCE_S)) as link:
             link.call("", {})
-    except (TransportError, OSError):
+    except TransportError, OSError:
         return False
     except HiveError:
         pass

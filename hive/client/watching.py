@@ -38,8 +38,8 @@ _FIRST_CALL_ONLY: Final = ("from_start", "must_see", "must_see_timeout_s")
 
 Page = dict[str, Any]
 Arguments = Mapping[str, Any]
-Pages = Generator[Page, None, None]
-AsyncPages = AsyncGenerator[Page, None]
+Pages = Generator[Page]
+AsyncPages = AsyncGenerator[Page]
 
 
 def links_of(link: Any) -> list[Any]:

@@ -45,7 +45,7 @@ def load_record(directory: Path) -> BackupRecord | None:
         return BackupRecord(bool(saved["is_full"]), digests, str(saved.get("default_key", "")))
     except FileNotFoundError:
         return None
-    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError:
         return BackupRecord(True, {})
 
 

@@ -31,7 +31,7 @@ def ask(question: str) -> str:
     try:
         with open(int(number), "rb", closefd=False) as file:
             return _decoded(file.read(PIN_BYTES_MAX + 3), VARIABLE)
-    except (OSError, ValueError, TypeError, OverflowError):
+    except OSError, ValueError, TypeError, OverflowError:
         raise ConfigError(
             f"{VARIABLE} is not the number of a readable file descriptor",
             hint=f"never set it to the PIN itself; use {VARIABLE}=3 hive up 3<pin-file",

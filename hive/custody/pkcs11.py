@@ -112,7 +112,7 @@ class TokenConnection:
             self._process.stdin.write(json.dumps(request).encode() + b"\n")
             # A reply is one write, shorter than PIPE_BUF.
             reply = json.loads(self._process.stdout.read(4_096))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             raise CustodyUnavailable("the PKCS#11 module crashed", hint=_CHECK) from None
         if (error := reply.get("error")) is None:
             return reply["result"]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Annotated, Final, TypeVar, cast
+from typing import Annotated, Final, cast
 
 from hive.custody.signer import Keyring
 from hive.errors import MalformedFrame, NotPermitted, StateError
@@ -49,8 +49,6 @@ REMEDIES: Final = {
     ),
 }
 """What helps against a refusal that is nobody's ill will."""
-
-T = TypeVar("T", IssuerRecord, OrgRecord)
 
 
 @record("federation", 1, bytes_max=FILE_BYTES_MAX)
@@ -116,7 +114,9 @@ class Founded:
         return found[-1]
 
 
-def newest(records: Iterable[Signed[T]], now_ms: int = FOREVER_MS) -> tuple[Signed[T], ...]:
+def newest[T: (IssuerRecord, OrgRecord)](
+    records: Iterable[Signed[T]], now_ms: int = FOREVER_MS
+) -> tuple[Signed[T], ...]:
     """The newest record of each identity: highest generation, then latest beginning until now."""
     found: dict[bytes, Signed[T]] = {}
     for signed in records:

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import pairwise
-from typing import Final, TypeVar
+from typing import Final
 
 from hive.custody.file import FileKeyring, StoredKey
 from hive.errors import NotPermitted, StateError
@@ -36,8 +36,6 @@ from hive.trust.verification.state import TrustState
 
 CHAIN_COUNT_MAX: Final = 40
 """A handshake carries every generation, in at most 64 records. The rest is for roots and nodes."""
-
-T = TypeVar("T")
 
 
 def follow_rotations(keyring: FileKeyring, trust: TrustState) -> list[str]:
@@ -185,5 +183,5 @@ def _require_continuity(old: OrgRecord, new: OrgRecord) -> None:
             raise StateError("the proposal replaces a keeper's key with a foreign one", hint=hint)
 
 
-def _with(items: tuple[T, ...], place: int, item: T) -> tuple[T, ...]:
+def _with[T](items: tuple[T, ...], place: int, item: T) -> tuple[T, ...]:
     return *items[:place], item, *items[place + 1 :]

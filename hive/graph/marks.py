@@ -6,7 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from enum import IntEnum
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from hive.graph.model import OPEN_END, OPEN_START, Fact, Origin
 from hive.graph.words import ID
@@ -15,8 +15,6 @@ from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.reissue import cited_parents
 from hive.memory.stored_text import TextSource, stored
-
-T = TypeVar("T")
 
 CONTRADICTS: Final = "contradicts"
 """The relation of a dispute. Its object is the disputed id; its subject is the reason or an id."""
@@ -119,7 +117,7 @@ def is_correction(content: Content) -> bool:
     return any(map(_CORRECTION.search, cues))
 
 
-def in_turns(items: Iterable[T], org_of: Callable[[T], str]) -> list[T]:
+def in_turns[T](items: Iterable[T], org_of: Callable[[T], str]) -> list[T]:
     """The first item of each organisation, then the second of each, and so on."""
     taken = Counter[str]()
 

@@ -266,7 +266,7 @@ def _changed_fields(old: Item, new: Item) -> str:
 
 def _difference(old: str, new: str) -> str:
     """Of long texts, it shows the start and then the first part that differs."""
-    start = sum(takewhile(bool, map(eq, old, new))) - CONTEXT_LENGTH
+    start = sum(takewhile(bool, map(eq, old, new, strict=False))) - CONTEXT_LENGTH
     if max(len(old), len(new)) > EXAMPLE_LENGTH_MAX and start > CONTEXT_LENGTH:
         old = f"{old[:CONTEXT_LENGTH]}…{old[start:]}"
         new = f"…{new[start:]}"

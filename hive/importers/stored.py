@@ -186,7 +186,8 @@ def _item_of(memory: dict[str, Any]) -> Item:
 
 def _stored(version: dict[str, Any]) -> Stored:
     id, supersedes = version.pop("id"), version.pop("supersedes", None)
-    return Stored(id, Item(**version | {"tags": tuple(version.get("tags", ()))}), supersedes)
+    version["tags"] = tuple(version.get("tags", ()))
+    return Stored(id, Item(**version), supersedes)
 
 
 def _not_covered(wanted: Iterable[str], asked: Sequence[str]) -> list[str] | None:

@@ -38,7 +38,7 @@ def decode(
         expected = error.encoding.upper() if error.encoding.startswith("utf") else encoding
         message = f"{name}:{line_of(error)} is not {expected}"
         raise ConfigError(message, hint=ENCODING_HINT) from None
-    except (LookupError, UnicodeError):
+    except LookupError, UnicodeError:
         raise ConfigError(f"unknown encoding {encoding!r}", hint=ENCODING_HINT) from None
     if not keeps_damage and text.count("\0") > max(1, len(text) // 4):
         raise ConfigError(

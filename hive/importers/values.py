@@ -7,21 +7,19 @@ import re
 import unicodedata
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.importers.dates import MISSING, DateReader
 from hive.importers.json_values import decoded_size
 from hive.importers.text import require_ordered_marks
 
-T = TypeVar("T")
-
 _SPLIT_COUNT_MAX: Final = 65_536
 """Far more tags than a memory can have."""
 _TYPE_NAMES: Final[dict[type, str]] = {str: "text", list: "an array", dict: "an object"}
 
 
-def typed(value: object, kind: type[T], name: str) -> T:
+def typed[T](value: object, kind: type[T], name: str) -> T:
     """The value, which must be a `str`, `list` or `dict`; an empty one for null."""
     if value is None:
         return kind()
@@ -32,7 +30,7 @@ def typed(value: object, kind: type[T], name: str) -> T:
     return value
 
 
-def member(record: Mapping[str, Any], key: str, kind: type[T]) -> T:
+def member[T](record: Mapping[str, Any], key: str, kind: type[T]) -> T:
     return typed(record.get(key), kind, key)
 
 

@@ -72,7 +72,8 @@ class Project(NamedTuple):
         """From the result of the operation `project`."""
         given = {name: result[name] for name in cls._fields if name in result}
         lists = ("other_names", "left", "read_names", "uncopied", "former_personal")
-        return cls(**given | {name: tuple(given.get(name, ())) for name in lists})
+        given |= {name: tuple(given.get(name, ())) for name in lists}
+        return cls(**given)
 
     @property
     def namespace(self) -> str:

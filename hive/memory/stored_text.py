@@ -12,11 +12,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Final, NamedTuple, TypeVar, cast
+from typing import Any, Final, NamedTuple, cast
 
 from hive.memory.deltas.delta import Delta
-
-T = TypeVar("T")
 
 
 class TextSource(NamedTuple):
@@ -52,7 +50,7 @@ Stored = StoredText | StoredObject
 _SCALARS: Final = frozenset((str, int, float, bool, type(None)))
 
 
-def stored(value: T, source: TextSource) -> T:
+def stored[T](value: T, source: TextSource) -> T:
     """An equal value whose text knows its source. Numbers and empty strings stay as they are."""
     marked: Any
     if isinstance(value, str):
@@ -70,7 +68,7 @@ def stored(value: T, source: TextSource) -> T:
     return marked  # type: ignore[no-any-return]
 
 
-def stored_fields(record: T, source: TextSource) -> T:
+def stored_fields[T](record: T, source: TextSource) -> T:
     """A copy of a body or a `Content`, with `stored` applied to its fields."""
     fields = cast("Any", record)
     changes = {

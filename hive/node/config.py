@@ -13,7 +13,7 @@ import tomllib
 from collections.abc import Iterable, Mapping
 from functools import cache
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 from hive import system
@@ -64,8 +64,6 @@ QUOTAS: Final = (
 PREFIX: Final = "HIVE_"
 FROM_ENVIRONMENT: Final = "environment"
 _HEADING: Final = "# Settings for this hive node; see docs/reference/configuration.md.\n"
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -410,7 +408,7 @@ def _default_search_limit_mib() -> int:
     return max(SEARCH_DEFAULT_MIB_MIN, min(SEARCH_DEFAULT_MIB_MAX, half_mib))
 
 
-def _by_prefix(rules: Iterable[tuple[str, T]]) -> dict[str, T]:
+def _by_prefix[T](rules: Iterable[tuple[str, T]]) -> dict[str, T]:
     """The rules by prefix. Raises `ConfigError` if a prefix occurs twice."""
     found: dict[str, T] = {}
     for prefix, rule in rules:
@@ -601,7 +599,7 @@ def write(path: Path, config: NodeConfig, layout: Path | None = None) -> None:
     layout = layout or path
     try:
         text = _edited(layout.read_bytes().decode("utf-8-sig"), config)
-    except (FileNotFoundError, ValueError):  # a new file, or one that does not parse
+    except FileNotFoundError, ValueError:  # a new file, or one that does not parse
         text = as_text(config)
     mode = None
     if "@" in config.proxy:  # it has a password

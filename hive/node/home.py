@@ -237,7 +237,7 @@ class Home:
 def _machine_id() -> str:
     try:
         return Path("/etc/machine-id").read_text(encoding="ascii").strip()
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return ""
 
 
@@ -318,7 +318,7 @@ def new_folder(path: Path, passphrase: Passphrase | None) -> Iterator[FileKeyrin
     keyring = make_folder(path, passphrase)
     try:
         yield keyring
-    except (KeyExists, StoreInUse):
+    except KeyExists, StoreInUse:
         raise  # another process is making this home
     except BaseException:
         if not home.exists and not system.exists(home.first_settings):

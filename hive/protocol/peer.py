@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import cache
-from typing import Final, TypeAlias, TypeVar, assert_never
+from typing import Final, TypeAlias, assert_never
 
 from hive.errors import MalformedFrame
 from hive.protocol import events as ev
@@ -57,8 +57,6 @@ _SharedEvent: TypeAlias = (
     | ev.Greeted
     | ev.Unreachable
 )
-Key = TypeVar("Key")
-Value = TypeVar("Value")
 
 
 class Peer(Assembly):
@@ -309,7 +307,7 @@ class Peer(Assembly):
         return [*effects, ev.RefusedNews(refusal, None, b"")]
 
 
-def _claim(routes: dict[Key, Value], claims: Iterable[tuple[Key, Value]]) -> None:
+def _claim[Key, Value](routes: dict[Key, Value], claims: Iterable[tuple[Key, Value]]) -> None:
     for key, value in claims:
         assert key not in routes, f"two components declare {key}"
         routes[key] = value

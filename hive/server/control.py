@@ -161,7 +161,7 @@ class _Session:
                 if self._is_refused and self in self._pending and self._pending.is_crowded:
                     self.evict()  # a client that retries in a loop would never count as stalled
                     return
-        except (OSError, trio.BrokenResourceError, trio.ClosedResourceError, MalformedFrame):
+        except OSError, trio.BrokenResourceError, trio.ClosedResourceError, MalformedFrame:
             return
         finally:
             self._stream.socket.close()
@@ -244,7 +244,7 @@ class _Session:
     async def _send_page(self, page: Mapping[str, Any]) -> None:
         try:
             await self._send(await encode_result(page, b'{"ok":', b"}\n"))
-        except (OSError, trio.BrokenResourceError):
+        except OSError, trio.BrokenResourceError:
             with contextlib.suppress(OSError):
                 self._stream.socket.shutdown(socket.SHUT_RDWR)  # nothing may follow half a line
             raise TransportError("the client does not read") from None
@@ -279,7 +279,7 @@ def _parse(api: Api, line: bytes) -> _Request:
         request = json.loads(line)
         name = request.get("call", request.get("operation", request.get("verb")))
         is_of_later_release = request.get("release", RELEASE) > RELEASE
-    except (ValueError, AttributeError, TypeError, RecursionError):
+    except ValueError, AttributeError, TypeError, RecursionError:
         raise malformed from None
     if name is None or is_of_later_release:
         raise malformed

@@ -8,14 +8,13 @@ import struct
 import sys
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import trio
 
 if TYPE_CHECKING:
     from starlette.types import Receive
 
-T = TypeVar("T")
 
 _TCP_CLOSED: Final[int] = getattr(select, "POLLRDHUP", select.POLLHUP)
 _LAST_DATA_RECEIVED_MS: Final = struct.Struct("=52xI")
@@ -67,7 +66,7 @@ def drop_unreachable_clients(listening: socket.socket) -> None:
             listening.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 
 
-async def unless_gone(
+async def unless_gone[T](
     await_hangup: Callable[[], Awaitable[None]], run: Callable[[], Awaitable[T]]
 ) -> T | None:
     """The result of `run`, or None if it was cancelled because `await_hangup` returned."""
@@ -87,7 +86,7 @@ async def unless_gone(
     return result
 
 
-async def while_connected(receive: Receive, run: Callable[[], Awaitable[T]]) -> T | None:
+async def while_connected[T](receive: Receive, run: Callable[[], Awaitable[T]]) -> T | None:
     """`unless_gone` for an ASGI request whose body has been read."""
 
     async def await_disconnect() -> None:

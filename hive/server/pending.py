@@ -74,7 +74,7 @@ class PendingClients:
                 while len(self._clients) < self._limit:
                     accepted = trio.socket.from_stdlib_socket(self._moved(listening.accept()[0]))
                     self._clients[start(trio.SocketStream(accepted))] = None
-            except (BlockingIOError, ConnectionAbortedError):
+            except BlockingIOError, ConnectionAbortedError:
                 continue
             except OSError as error:
                 self._log.write("warning", f"{self._name}_accept_failed", reason=str(error))

@@ -56,7 +56,7 @@ class CutOffReader:
         try:
             row, cut_at_ms, _ = _FIXED.unpack_from(value)
             delta = parse_delta_untrusted(value[_FIXED.size :])
-        except (MalformedFrame, error):
+        except MalformedFrame, error:
             return None
         return CutOff(Row(row), delta, cut_at_ms) if delta.id == id and _is_intact(delta) else None
 

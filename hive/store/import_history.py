@@ -55,7 +55,7 @@ def with_hashed_names(content: bytes) -> bytes:
         try:
             where, path, names, keys = json.loads(line[1])
             manifest = where, hash_path(path), list(map(hash_name, names)), keys
-        except (ValueError, TypeError, AttributeError):
+        except ValueError, TypeError, AttributeError:
             return b""
         return lines_of(HASHED_MANIFEST, [json.dumps(manifest)])
 

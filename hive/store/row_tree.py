@@ -9,14 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import islice
-from typing import Final, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 LEAF_COUNT_MAX: Final = 4
 
 
-class _Node(Generic[T]):
+class _Node[T]:
     __slots__ = ("children", "rows")
 
     def __init__(self) -> None:
@@ -25,7 +23,7 @@ class _Node(Generic[T]):
         """By name and value. None in a leaf."""
 
 
-class RowTree(Generic[T]):
+class RowTree[T]:
     """`cells_of` gives a row's names and values, in an order that all rows share."""
 
     def __init__(self, cells_of: Callable[[T], Iterable[tuple[str, str]]]) -> None:
@@ -75,7 +73,7 @@ class RowTree(Generic[T]):
                     nodes.append(by_value[cells[name]])
 
 
-def _child(node: _Node[T], cell: tuple[str, str]) -> _Node[T]:
+def _child[T](node: _Node[T], cell: tuple[str, str]) -> _Node[T]:
     if node.children is None:
         node.children = {}
     name, value = cell

@@ -7,7 +7,7 @@ that one set of signatures has one encoding.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Annotated, Final, Generic, TypeVar
+from typing import Annotated, Final
 from weakref import WeakValueDictionary
 
 from hive.errors import MalformedFrame
@@ -35,11 +35,9 @@ class Signature(Part):
 SIGNED_SHAPE: Final = Fields((Octets(1, SEAL_BYTES_MAX), Array(Signature.SHAPE, 2 * KEY_COUNT_MAX)))
 _BY_LABEL: Final = {cls.LABEL: cls for cls in TRUST_RECORDS} | {SealPage.LABEL: SealPage}
 
-T = TypeVar("T", bound=Record)
-
 
 @dataclass(frozen=True, slots=True, weakref_slot=True)
-class Signed(Generic[T]):
+class Signed[T: Record]:
     """A record with its exact encoded body and its signatures, not yet verified."""
 
     record: T
@@ -66,7 +64,7 @@ class Signed(Generic[T]):
         )
 
 
-def sign_record(record: T, *signers: SigningKey) -> Signed[T]:
+def sign_record[T: Record](record: T, *signers: SigningKey) -> Signed[T]:
     """Signs a record with every given key."""
     body = record.to_body()
     subject = record.id_of(body)
@@ -85,7 +83,7 @@ def page_envelopes(revocation: RecordId, pages: Iterable[HeadPage]) -> list[byte
     return [sign_record(SealPage(revocation, page)).to_bytes() for page in pages]
 
 
-def countersign(signed: Signed[T], signer: SigningKey) -> Signed[T]:
+def countersign[T: Record](signed: Signed[T], signer: SigningKey) -> Signed[T]:
     """The same record with one signature more."""
     entry = Signature(signer.public.digest, signer.sign(signed.record.LABEL, signed.subject))
     entries = sorted((*signed.signatures, entry), key=lambda each: each.key_digest)

@@ -239,7 +239,7 @@ def peek_untrusted(untrusted: bytes, *path: int) -> bytes:
                 return b""
             for _ in range(index):
                 unpacker.skip()
-    except (ValueError, RecursionError, msgpack.UnpackException):
+    except ValueError, RecursionError, msgpack.UnpackException:
         return b""
     at = unpacker.tell() + 1
     start = at + _BIN_LENGTH_BYTES.get(head[at - 1 : at], 0)

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 from functools import lru_cache
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 INTERNED_COUNT_MAX: Final = 16_384
 """Values remembered, mostly some 300 bytes each; one that was dropped is only kept twice."""
 
-T = TypeVar("T", bound=Hashable)
 
-
-def interned(value: T) -> T:
+def interned[T: Hashable](value: T) -> T:
     """The first object that was equal to this one; for what is kept, not for all that comes."""
     return cast("T", _first(value))
 

@@ -93,7 +93,6 @@ class Record(Part):
         return digest(cls.LABEL, body)
 
 
-P = TypeVar("P", bound=Part)
 R = TypeVar("R", bound=Record)
 
 
@@ -139,7 +138,7 @@ def _derive_shapes(cls: type[Part]) -> None:
         cls.BODY_SHAPE = Fields((Constant(cls.LABEL), Constant(cls.VERSION), *cls.SHAPE.fields))
 
 
-def part(cls: type[P]) -> type[P]:
+def part[P: Part](cls: type[P]) -> type[P]:
     """Completes a frozen slotted dataclass into a part. Annotations are read on first use."""
     derived = "SHAPE", "_PARTS", "_NAMES", "_IS_NAMED"
     for name in (*derived, *(["BODY_SHAPE"] if issubclass(cls, Record) else [])):

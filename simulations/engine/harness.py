@@ -12,7 +12,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
 from heapq import heappop, heappush
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 from hive.protocol.events import SignAs
 from hive.protocol.machine import (
@@ -46,7 +46,7 @@ class Host(Protocol):
 H = TypeVar("H", bound=Host)
 
 
-class Harness(ABC, Generic[H]):
+class Harness[H: Host](ABC):
     """Performs the effects of hosts of type `H`."""
 
     wall_start_us = 0

@@ -162,7 +162,7 @@ def _run_on_loop(function: Callable[..., Awaitable[Any]], *args: object) -> Any:
     return _CALL_LOOP.get()(partial(function, *args))
 
 
-async def _run_in_thread(
+async def _run_in_thread[T](
     function: Callable[..., T], *args: object, limiter: trio.CapacityLimiter | None = None, **_: Any
 ) -> T:
     """`trio.to_thread.run_sync` in lockstep. Other tasks run before and after the function, and

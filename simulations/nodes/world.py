@@ -321,7 +321,7 @@ class World:
                 await self.advance(0.1)
 
 
-def run_world(
+def run_world[T](
     seed: int,
     scenario: Scenario[T],
     *,
@@ -381,7 +381,7 @@ def _template(
     return load_or_build((names, is_governed), setup, lambda: _run(environment, names, build))
 
 
-def _run(environment: Environment, names: tuple[str, ...], scenario: Scenario[T]) -> T:
+def _run[T](environment: Environment, names: tuple[str, ...], scenario: Scenario[T]) -> T:
     network = Network(environment)
 
     async def main() -> T:

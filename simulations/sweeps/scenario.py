@@ -348,7 +348,7 @@ def load(name: str) -> Scenario:
     path = SCENARIOS / f"{name}.toml" if name in names() else read_path(name)
     try:
         text = path.read_text(encoding="utf-8-sig")
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         hint = "pass a TOML file (see `hive simulate template`), or one of: " + ", ".join(names())
         raise ConfigError(f"unknown scenario {name}", hint=hint) from None
     return parse(text, path.stem, path.parent)
@@ -590,7 +590,7 @@ def _with_matrix(file: _File, scenario: Scenario, folder: Path) -> Scenario:
             source, table = world.matrix, decode(table, read_path(table, folder).read_bytes())
         except ConfigError as error:
             raise file.wrong(str(error), "world", "matrix", hint="save it as UTF-8 CSV") from None
-        except (OSError, ValueError):
+        except OSError, ValueError:
             said, hint = f"no matrix file {table}", f"put it in {folder} or use an absolute path"
             raise file.wrong(said, "world", "matrix", hint=hint) from None
     try:
@@ -651,7 +651,7 @@ def with_settings(scenario: Scenario, settings: Mapping[str, str]) -> Scenario:
     A relative matrix path starts at the current directory. ConfigError: an unknown key or an
     invalid value.
     """
-    data = to_plain(scenario) | tables_of(scenario)
+    data: dict[str, Any] = to_plain(scenario) | tables_of(scenario)
     for key, value in settings.items():
         section, leaf = _place_of(key)
         _table_at(data, section)[leaf] = _value(value)

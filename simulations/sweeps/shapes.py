@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import accumulate
-from typing import Final, TypeVar
+from typing import Final
 
 from hive.protocol.config import PeerConfig
 from hive.wire.randomness import Stream
@@ -33,8 +33,6 @@ _BAND_STARTS: Final = {
     "clusters": (1, 2, 4),
     "voters": (0, 1, 2),
 }
-
-T = TypeVar("T")
 
 
 def with_drawn_shape(scenario: Scenario, key: bytes) -> Scenario:
@@ -99,7 +97,7 @@ def _between(stream: Stream, low: int, high: int) -> int:
     return low + stream.below(high - low + 1)
 
 
-def _choose(stream: Stream, options: Sequence[T]) -> T:
+def _choose[T](stream: Stream, options: Sequence[T]) -> T:
     return options[stream.below(len(options))]
 
 

@@ -237,6 +237,6 @@ def _until(case: Case, inject_s: int, converge_s: int | None = None) -> Case:
     )
 
 
-def _chunks(items: Sequence[T], parts: int) -> list[Sequence[T]]:
+def _chunks[T](items: Sequence[T], parts: int) -> list[Sequence[T]]:
     size = -(-len(items) // parts)
     return list(batched(items, size))

@@ -266,7 +266,7 @@ class Sweep:
             try:
                 row = json.loads(line)
                 key = _key_of(row)
-            except (ValueError, KeyError, TypeError, AttributeError):
+            except ValueError, KeyError, TypeError, AttributeError:
                 hint = "use a file written by `hive simulate sweep --rows`"
                 raise ConfigError(f"{rows}, line {number}: not a sweep row", hint=hint) from None
             if key in self._tasks:

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hive.errors import ConfigError, StoreError
 from hive.node.config import NodeConfig
@@ -111,7 +111,6 @@ _CASE_HINT: Final = "cases are written by `hive simulate run --case` and by `shr
 Progress = Callable[[], None]
 """Called after each virtual second of the warm and inject phases, or each step of a script."""
 Alter = Callable[[World], None]
-Part = TypeVar("Part", Fault, UserAction)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -216,7 +215,7 @@ def _drawn_rows(table: str, cluster_count: int, seed: int) -> str:
     return "\n".join(lines) if cluster_count > 1 else ""
 
 
-def _each(
+def _each[Part: (Fault, UserAction)](
     text: str,
     data: dict[str, Any],
     key: str,

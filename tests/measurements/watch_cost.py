@@ -145,7 +145,9 @@ async def measure(run, control, count=5_000, topic_count=1_000):
     watches = [{"query": query} for query in queries] + [{}] * (count - topic_count)
     before_kb = run.memory_kb()
     before_s = run.cpu_s()
-    await asyncio.gather(*map(run.open_stream, tokens, watches, [asyncio.Semaphore(16)] * count))
+    await asyncio.gather(
+        *map(run.open_stream, tokens, watches, [asyncio.Semaphore(16)] * count, strict=False)
+    )
     yield "opening_cpu_s", run.cpu_s() - before_s
     await asyncio.sleep(1)
     before_s = run.cpu_s()

@@ -102,7 +102,7 @@ def exit_without_freeing(code):
     try:
         sys.stdout.flush()
         sys.stderr.flush()
-    except (OSError, ValueError):  # a broken or closed stream is left to the ordinary exit
+    except OSError, ValueError:  # a broken or closed stream is left to the ordinary exit
         return
     os._exit(code)
 

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import unicodedata
-from typing import Any, TypeVar
+from typing import Any
 
 from hypothesis import strategies as st
 
 from hive.wire.codec import Array, Constant, Fields, Flag, Integer, Octets, Shape, Text
 from hive.wire.schema import Part
-
-P = TypeVar("P", bound=Part)
 
 
 def of_shape(shape: Shape) -> st.SearchStrategy[Any]:
@@ -42,6 +40,6 @@ def texts(bytes_max: int) -> st.SearchStrategy[str]:
     return normal.filter(lambda text: len(text.encode()) <= bytes_max)
 
 
-def of_record(cls: type[P]) -> st.SearchStrategy[P]:
+def of_record[P: Part](cls: type[P]) -> st.SearchStrategy[P]:
     """Instances of a record or part."""
     return of_shape(cls.SHAPE).map(cls.from_plain)

@@ -59,7 +59,7 @@ def _founder(status: Status, own_name: str, invitee: str) -> str:
         return str(status["founder"])
     try:
         name = own_name or status["founder"] or segment_of(getpass.getuser())
-    except (KeyError, OSError):
+    except KeyError, OSError:
         raise ConfigError("your account has no name", hint="give yours with --as") from None
     if name == invitee:
         raise ConfigError(f"you would both be called {name}", hint="give your own name with --as")

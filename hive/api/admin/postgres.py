@@ -174,7 +174,7 @@ async def _restore_records(call: Call, database: Database) -> None:
         await call.node.admit(records)
 
 
-async def _missing_pages(call: Call, mirror: Mirror) -> AsyncGenerator[tuple[bytes, ...], None]:
+async def _missing_pages(call: Call, mirror: Mirror) -> AsyncGenerator[tuple[bytes, ...]]:
     position: Position = (-1, b"")
     while page := await trio.to_thread.run_sync(mirror.deltas_after, position):
         if missing := await trio.to_thread.run_sync(_missing, call.node.store, page):

@@ -117,7 +117,7 @@ async def recover_from(call: Call, source: LmdbReader, *, is_retirement: bool = 
 
     excluded: Counter[str] = Counter()
 
-    async def missing() -> AsyncGenerator[tuple[bytes, ...], None]:
+    async def missing() -> AsyncGenerator[tuple[bytes, ...]]:
         deltas = absent()
         excluded.clear()
         while page := await trio.to_thread.run_sync(lambda: list(islice(deltas, PAGE_COUNT))):

@@ -97,7 +97,7 @@ async def aggregate(
 
     try:
         command, grant = plan()
-    except (NotPermitted, StateError):  # this node may not have the newest policy yet
+    except NotPermitted, StateError:  # this node may not have the newest policy yet
         await _catch_up(call)
         command, grant = plan()
     answer = await call.node.driver.ask(command)

@@ -562,7 +562,7 @@ class Call:
 
     async def batches(
         self, ids: Sequence[DeltaId], *, with_proof: bool = True
-    ) -> AsyncGenerator[list[Held], None]:
+    ) -> AsyncGenerator[list[Held]]:
         """What `get` finds for these ids, in order. Each batch is from one snapshot."""
         start = 0
         while start < len(ids):

@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iter
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
 import trio
@@ -35,8 +35,6 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.store.lmdb.store import LmdbStore
 from hive.wire.codec import encode
 from hive.wire.ids import Digest
-
-T = TypeVar("T")
 
 LOOK_BACK_COUNT: Final = 16_384
 """Deltas of a log among which a memory is found again: four of the largest batches."""
@@ -220,5 +218,5 @@ def _hash_of(retention: Retention, held: Held) -> int:
     return _NO_MEMORY if retention.has_ended(held.delta.header) else _UNREADABLE
 
 
-async def _reading(delta_count: int, read: Callable[[], T]) -> T:
+async def _reading[T](delta_count: int, read: Callable[[], T]) -> T:
     return read() if delta_count <= INLINE_COUNT_MAX else await trio.to_thread.run_sync(read)

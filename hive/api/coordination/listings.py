@@ -7,7 +7,7 @@ though. The confirmation then updates what the life cycle knows, and the page is
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from hive.api.calls.call import Call
 from hive.api.calls.results import UNCONFIRMED_KEYS
@@ -23,8 +23,6 @@ from hive.node.coordination.requests import is_coordinated
 from hive.node.coordination.table import KeyTable, key_of
 from hive.protocol.commands import Recalled
 from hive.wire.ids import DeltaId, Inception, RecordId
-
-T = TypeVar("T")
 
 ATTEMPT_COUNT_MAX: Final = 4
 SWEEP_AFTER_COUNT: Final = 2
@@ -54,7 +52,7 @@ async def confirmed_hits(
     return await _confirmed(call, namespaces, wanted, rank, ids_of)
 
 
-async def _confirmed(
+async def _confirmed[T](
     call: Call,
     namespaces: Sequence[str],
     wanted: RecallFilter,

@@ -27,7 +27,7 @@ HEALING_S_MAX: Final = 30
 """A fork that takes longer to heal is reported as cut-off entries."""
 POLL_S: Final = 0.1
 
-Missing: TypeAlias = Callable[[], AsyncGenerator[tuple[bytes, ...], None]]
+Missing: TypeAlias = Callable[[], AsyncGenerator[tuple[bytes, ...]]]
 """Lists pages of the untrusted envelopes that the logs lack now."""
 
 
@@ -120,7 +120,7 @@ def may_import(call: Call, untrusted: bytes) -> bool:
     return True
 
 
-async def _admissible(call: Call, missing: Missing) -> AsyncGenerator[tuple[bytes, ...], None]:
+async def _admissible(call: Call, missing: Missing) -> AsyncGenerator[tuple[bytes, ...]]:
     async with aclosing(missing()) as pages:
         async for page in pages:
             if checked := tuple(filter(partial(may_import, call), page)):

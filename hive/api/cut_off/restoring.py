@@ -282,7 +282,7 @@ class Restoration:
         if keys and is_coordinated(call.node, self._namespace):
             try:
                 await call.node.key_order.pin(self._namespace, keys)
-            except (QuorumNotMet, StateError):  # no orderer, or a full table
+            except QuorumNotMet, StateError:  # no orderer, or a full table
                 call.warnings.append(f"{UNCONFIRMED_KEYS} {self._namespace}: check them with `get`")
 
     def _defer(self, ids: Iterable[DeltaId], reason: str) -> None:

@@ -94,7 +94,7 @@ class ForgetFilter:
                 "of writing. `hive subject erase` finds links by their text",
             )
 
-    async def groups(self, reach: MemoryReader) -> AsyncGenerator[list[Held], None]:
+    async def groups(self, reach: MemoryReader) -> AsyncGenerator[list[Held]]:
         """The versions of each matching memory; then each of the other entries that it takes.
 
         `reach` has the queued writes that the caller may forget, also those that it cannot see.
@@ -132,7 +132,7 @@ class ForgetFilter:
                     if not queued_forget_of(call, held):
                         yield [held]
 
-    async def _links(self, queued: Sequence[Held]) -> AsyncGenerator[Held, None]:
+    async def _links(self, queued: Sequence[Held]) -> AsyncGenerator[Held]:
         """The matching links and entity statements, then the invalidations of erased entries.
 
         Another invalidation stays, because forgetting it would make its target hold again.
@@ -196,7 +196,7 @@ class ForgetFilter:
                         return True
         return False
 
-    async def _others(self, *, needs_graph: bool = False) -> AsyncGenerator[Match, None]:
+    async def _others(self, *, needs_graph: bool = False) -> AsyncGenerator[Match]:
         call = self._call
         namespaces: Sequence[str] = call.namespaces(self._prefix)
         if needs_graph or not self.ignores_content:
@@ -277,7 +277,7 @@ class ForgetFilter:
         orgs, authors = self._wanted.orgs, self._wanted.authors
         return org in (orgs or [org]) and author in (authors or [author])
 
-    async def _candidates(self, queued: Sequence[Held]) -> AsyncGenerator[tuple[Held, bool], None]:
+    async def _candidates(self, queued: Sequence[Held]) -> AsyncGenerator[tuple[Held, bool]]:
         """Each with whether it is known to be its memory's only version."""
         call, before = self._call, None
         namespaces = call.namespaces(self._prefix)

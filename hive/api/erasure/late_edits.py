@@ -80,7 +80,7 @@ class LateEdits:
             return
         try:
             await self._forget(edit, life, None)
-        except (NotFound, NotPermitted):  # the node has no default agent, or that lacks the right
+        except NotFound, NotPermitted:  # the node has no default agent, or that lacks the right
             if not node.agents.find(author := edit.delta.header.author.hex()):
                 raise
             await self._forget(edit, life, author)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import TypeVar
 
 from hive.api.calls.call import Call
 from hive.errors import StoreError
@@ -17,8 +16,6 @@ from hive.memory.parts import item_key, item_word
 from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.store.erased_passages import Digests
-
-T = TypeVar("T")
 
 
 async def record_passages(call: Call, targets: Sequence[Held]) -> None:
@@ -56,7 +53,7 @@ async def record_subject(
     await _record(call, items, lambda digests, item_of: item_of(digests))
 
 
-async def _record(
+async def _record[T](
     call: Call, erased: Sequence[tuple[str, T]], item_of: Callable[[Digests, T], str]
 ) -> None:
     if not erased:

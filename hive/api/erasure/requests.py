@@ -163,7 +163,7 @@ def _parse(delta: Delta) -> RequestPart | Reply | None:
         if content.kind == REQUEST_KIND:
             return RequestPart.from_body_untrusted(body)
         return Reply.from_body_untrusted(body)
-    except (KeyError, TypeError, ValueError, MalformedFrame):
+    except KeyError, TypeError, ValueError, MalformedFrame:
         return None
 
 

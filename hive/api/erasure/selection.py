@@ -148,9 +148,7 @@ async def _in_scope(
     return found
 
 
-async def stored_in(
-    call: Call, prefix: str, namespaces: Sequence[str]
-) -> AsyncGenerator[Match, None]:
+async def stored_in(call: Call, prefix: str, namespaces: Sequence[str]) -> AsyncGenerator[Match]:
     """The erasable deltas with a body in these namespaces, and those outside the logs."""
     store = call.node.store
     logs = (views.log_of(store, head) for name in namespaces for head in store.heads(name))

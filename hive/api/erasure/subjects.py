@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from typing import Annotated, Any, Final, TypedDict, TypeVar
+from typing import Annotated, Any, Final, TypedDict
 
 import trio
 
@@ -66,8 +66,6 @@ from hive.protocol.erasure.receipts import erasable
 from hive.protocol.policy.held_outcomes import HeldOutcome
 from hive.protocol.policy.held_writes import forget_of
 from hive.wire.ids import DeltaId, digest
-
-T = TypeVar("T")
 
 EXPORT_BYTES_MAX: Final = 64 * 2**20
 
@@ -420,7 +418,7 @@ async def _select(
     return selection, {"aliases": selection.aliases, "broad": await why_broad(call, selection)}
 
 
-async def _entries(
+async def _entries[T](
     call: Call, selection: Selection, extend: Callable[[Match, SubjectEntry], T]
 ) -> list[T]:
     def entry(match: Match) -> T:
@@ -466,7 +464,7 @@ def _require_term(call: Call, request: Request) -> Term:
     )
 
 
-def _find(what: str, prefix: str, items: Iterable[T], id_of: Callable[[T], str]) -> T:
+def _find[T](what: str, prefix: str, items: Iterable[T], id_of: Callable[[T], str]) -> T:
     digits = digits_of(prefix)
     found = [each for each in items if id_of(each).startswith(digits)]
     listing = {"request": "requests", "case": "cases"}.get(what, "find")

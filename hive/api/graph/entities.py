@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Annotated, NotRequired, TypedDict, TypeVar
+from typing import Annotated, NotRequired, TypedDict
 
 import trio
 
@@ -28,8 +28,6 @@ from hive.node import clocks
 from hive.node.runtime.followers.graph_indexer import need_of
 from hive.trust.capability import ENTITY, RECALL
 from hive.wire.ids import DeltaId
-
-T = TypeVar("T")
 
 Aliases = Annotated[Sequence[str], Range(0, ALIAS_COUNT_MAX), "Other names of the entity."]
 _Entity = tuple[str, tuple[str, ...]]
@@ -212,7 +210,7 @@ async def entity_get_by_alias(
     return {"entities": entities, "final": then.final, "suggestions": similar}
 
 
-async def _read(call: Call, scope: Scope, function: Callable[[Graph], T]) -> T:
+async def _read[T](call: Call, scope: Scope, function: Callable[[Graph], T]) -> T:
     try:
         return await call.node.graph.read_always(
             lambda index: function(Graph(View(index, scope))), need=need_of(scope)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 from itertools import chain, islice
-from typing import Annotated, Final, Literal, NotRequired, TypedDict, TypeVar
+from typing import Annotated, Final, Literal, NotRequired, TypedDict
 
 import trio
 
@@ -41,8 +41,6 @@ from hive.node.runtime.followers.graph_indexer import IN_ORDER_COUNT_MAX, need_o
 from hive.protocol.ports import StoreReader, all_cut_offs
 from hive.trust.capability import RECALL
 from hive.wire.ids import DeltaId, Inception
-
-T = TypeVar("T")
 
 COUNT_MAX: Final = 10_000
 WRITTEN_COUNT_MAX: Final = 50_000
@@ -197,7 +195,7 @@ def _earlier_versions(reader: EvidenceReader, held: Held) -> list[Held]:
     return [held, *filter(None, (reader.cited(each.id) for each in earlier))]
 
 
-async def _read(
+async def _read[T](
     call: Call,
     walk: Callable[[EvidenceReader], tuple[T, bool]],
     start: Held | None,

@@ -94,7 +94,7 @@ async def capture(
         with trio.CancelScope(shield=True):
             done = await api.call("remember_many", request, host)
             ids = map(bytes.fromhex, done["ids"])
-            await _save(node, list(map(history.entry, new, ids)))
+            await _save(node, list(map(history.entry, new, ids, strict=False)))
         await _update_history(node, prefix, namespace)
     call.warnings += done.get("warnings", ())
     return {**result, "ids": done["ids"], "queued": bool(done.get("queued"))}

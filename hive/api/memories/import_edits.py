@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import takewhile
-from typing import Annotated, Final, NamedTuple, NotRequired, Required, TypedDict, TypeVar
+from typing import Annotated, Final, NamedTuple, NotRequired, Required, TypedDict
 
 import trio
 
@@ -39,8 +39,6 @@ from hive.policy.decisions import ALLOW
 from hive.trust.capability import INVALIDATE, SUPERSEDE
 from hive.wire.ids import RecordId
 
-T = TypeVar("T")
-
 EDIT_COUNT_MAX: Final = 256
 _ITEM_ERRORS: Final = (ConfigError, DeltaTooLarge, NotFound, NotPermitted, StateError)
 
@@ -57,9 +55,6 @@ class InvalidationItem(TypedDict):
     id: Id
     valid_until: NotRequired[str | int | None]
     reason: NotRequired[str]
-
-
-Item = TypeVar("Item", UpdateItem, InvalidationItem)
 
 
 class _Targets(NamedTuple):
@@ -86,7 +81,7 @@ async def import_invalidations(
     return await _edit_first(call, Kind.INVALIDATE, items, _invalidate)
 
 
-async def _edit_first(
+async def _edit_first[Item: (UpdateItem, InvalidationItem)](
     call: Call,
     kind: Kind,
     items: Sequence[Item],
@@ -145,7 +140,7 @@ async def _targets(call: Call, kind: Kind, ids: Sequence[str]) -> _Targets:
     return _Targets(namespace, org, named)
 
 
-async def _prefix(step: Callable[[int], Awaitable[T | None]], count: int) -> list[T]:
+async def _prefix[T](step: Callable[[int], Awaitable[T | None]], count: int) -> list[T]:
     """The results of the steps before the first that fails or gives None. Never empty."""
     found: list[T] = []
     pause_at_s = trio.current_time() + SLICE_S

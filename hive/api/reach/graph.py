@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -27,15 +27,13 @@ from hive.node.concurrency.pacing import paced_map
 from hive.node.runtime.followers.graph_indexer import delta_origin
 from hive.protocol.reach.kinds import LOOKUP_COUNT_MAX, GraphQuestion, pack_time
 
-T = TypeVar("T")
-
 STATEMENT_COUNT_MAX: Final = 20_000
 ROUND_COUNT_MAX: Final = 64
 ROUND_TIME_SHARE: Final = 0.6
 """Of the time left, so that one silent holder leaves time to follow the others' links."""
 
 
-async def page_everywhere(
+async def page_everywhere[T](
     call: Call,
     gathering: Gathering,
     scope: Scope,
@@ -88,7 +86,7 @@ async def page_everywhere(
     return page, report, fetched
 
 
-def _with_leads_of(local: Page[T], page: Page[T]) -> Page[T]:
+def _with_leads_of[T](local: Page[T], page: Page[T]) -> Page[T]:
     """Holders send only what a query reads, so the leads of an empty answer are this node's."""
     names = {variant.name: variant for variant in (*local.suggestions, *page.suggestions)}
     summary = (local.summary or Summary()) | (page.summary or Summary())

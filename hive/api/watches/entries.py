@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TypeVar, cast
+from typing import cast
 
 from hive.api.calls.call import Call
 from hive.api.calls.results import Change, Entry
@@ -12,8 +12,6 @@ from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.stored_text import TextSource, stored
 from hive.node.presentation import views
-
-E = TypeVar("E", bound=Entry)
 
 
 def entry(call: Call, held: Held) -> Entry:
@@ -43,7 +41,7 @@ def change_of(call: Call, event: Event) -> Change:
     return with_link_text(call, change, event.held) if event.name == "link" else change
 
 
-def with_link_text(call: Call, line: E, held: Held) -> E:
+def with_link_text[E: Entry](call: Call, line: E, held: Held) -> E:
     """Gives the entry of a link its subject, relation and object as text."""
     body = call.node.retention.body(held)
     if isinstance(body, LinkBody | LinkBodyV2):

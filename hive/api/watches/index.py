@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import accumulate, filterfalse
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
 YIELD_COUNT: Final = 8
 """The deltas that are matched with the watches in one pass of the event loop."""
 
-K = TypeVar("K", bound=Hashable)
 Waiters = dict[Waiter, None]
 
 
@@ -77,7 +76,7 @@ class _Group:
             del self.plain[waiter]
 
 
-def _discard(table: dict[K, Waiters], key: K, waiter: Waiter) -> None:
+def _discard[K: Hashable](table: dict[K, Waiters], key: K, waiter: Waiter) -> None:
     del table[key][waiter]
     if not table[key]:
         del table[key]

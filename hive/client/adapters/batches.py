@@ -183,7 +183,7 @@ class Writer:
         first, second = edits[: len(edits) // 2], edits[len(edits) // 2 :]
         try:
             self.update(first)
-        except (NotPermitted, NotYetDurable):
+        except NotPermitted, NotYetDurable:
             self.update(second)
             raise
         self.update(second)

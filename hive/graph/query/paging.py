@@ -16,7 +16,7 @@ import hashlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, islice
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from hive.errors import ConfigError, StateError
 from hive.graph.model import Edge, Hop, Link, Scope
@@ -34,7 +34,7 @@ _TAG_BYTES: Final = 8
 _RESTART_HINT: Final = "run the query again without a cursor"
 
 
-class Item(NamedTuple, Generic[T]):
+class Item[T](NamedTuple):
     """One result: `key` is unique in its answer, and `content` enters the digest."""
 
     key: bytes
@@ -42,7 +42,7 @@ class Item(NamedTuple, Generic[T]):
     value: T
 
 
-class Undecoded(NamedTuple, Generic[T]):
+class Undecoded[T](NamedTuple):
     """A result of a walk. `decode` makes its item, which has the same key, from the hops' links."""
 
     key: bytes
@@ -53,7 +53,7 @@ class Undecoded(NamedTuple, Generic[T]):
 Result = Item[T] | Undecoded[T]
 
 
-class Page(NamedTuple, Generic[T]):
+class Page[T](NamedTuple):
     """`truncated`: more may exist. If there is no cursor then, the work limit was reached."""
 
     items: list[T]
@@ -64,7 +64,7 @@ class Page(NamedTuple, Generic[T]):
     summary: Summary | None = None
 
 
-class Query(NamedTuple, Generic[T]):
+class Query[T](NamedTuple):
     """A function of `hive.graph.query.results` with its arguments after the graph.
 
     If it `seeks`, it takes the key to continue after as a last argument. Its pages suggest
@@ -83,7 +83,7 @@ class Query(NamedTuple, Generic[T]):
     """The names in an item from which the query continues."""
 
 
-def cursor_name(query: Query[T], scope: Scope) -> bytes:
+def cursor_name[T](query: Query[T], scope: Scope) -> bytes:
     """What a cursor is bound to. Changing this text invalidates the cursors that clients hold."""
     return (
         f"({query.label or query.run.__name__!a}, {query.arguments!a}, Scope(namespaces=(), "
@@ -183,7 +183,7 @@ class Pager:
         return next(items, None), items
 
 
-def _decoded(graph: Graph, results: Sequence[Result[T]]) -> Iterator[Item[T]]:
+def _decoded[T](graph: Graph, results: Sequence[Result[T]]) -> Iterator[Item[T]]:
     """Leaves out a result whose link left the scope while the query paused."""
     hops = (hop for result in results if isinstance(result, Undecoded) for hop in result.hops)
     links = graph.view.decode(hops)

@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import chain, islice
 from operator import itemgetter
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from hive.graph.marks import in_turns, stance_of
 from hive.graph.model import Direction, Edge, Link, Origin
@@ -22,8 +22,6 @@ from hive.graph.shapes import EntityCount, RelationCount, Summary
 from hive.graph.summaries.sample import Batch, LinkRow, Quota, Sample
 from hive.graph.words import ID, plain_spelling, relation_spelling
 from hive.memory.stored_text import INDEX, stored
-
-K = TypeVar("K", bound=Hashable)
 
 RELATION_COUNT_MAX: Final = 60
 ENTITY_COUNT_MAX: Final = 20
@@ -40,7 +38,7 @@ NAMES_PER_STEP: Final = 4
 _FAR_NAME: Final = itemgetter(3)
 
 
-class _Ranking(Generic[K]):
+class _Ranking[K: Hashable]:
     """Counts keys for each organisation."""
 
     def __init__(self) -> None:

@@ -73,6 +73,6 @@ def _values(line: str) -> list[object] | None:
         values = [each.value for each in values_of(line, json.JSONDecoder())]
         if _SURROGATE.search(line):  # half of an emoji becomes "?"
             values = json.loads(json.dumps(values, ensure_ascii=False).encode(errors="replace"))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return values

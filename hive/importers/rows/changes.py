@@ -279,7 +279,7 @@ class Changes:
         try:
             found = self._client.call("destination", agent=self._target.author)
             history = History(self._client, found)
-        except (ConfigError, NotPermitted):  # a token for the project alone
+        except ConfigError, NotPermitted:  # a token for the project alone
             return None
         home = self._target._replace(namespace=found["namespace"])
         return history, Sources(history, home, Scope()), ErasedLookups(self._client, home)

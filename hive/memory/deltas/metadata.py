@@ -50,6 +50,6 @@ def parse_metadata(untrusted: str) -> dict[str, Any]:
         return {}
     try:
         found = json.loads(untrusted)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return found if isinstance(found, dict) and is_json_value(found, DEPTH_MAX + 1) else {}

@@ -13,7 +13,7 @@ import hashlib
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict
-from typing import Final, TypeVar
+from typing import Final
 
 from hive.errors import DeltaTooLarge, MalformedFrame
 from hive.lazy_dataclass import dataclass
@@ -29,8 +29,6 @@ from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.codec import Array, Fields, Octets, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, FederationId, RecordId
 from hive.wire.schema import Record
-
-T = TypeVar("T")
 
 MAGIC: Final = b"HIVE BUNDLE 1\n"
 LINEAGE_MAGIC: Final = b"HIVE LINEAGE 1\n"
@@ -247,7 +245,7 @@ def parse_bundle_untrusted(untrusted: bytes) -> Bundle:
     return bundle
 
 
-def _parsed(what: str, position: int, parse: Callable[[bytes], T], untrusted: bytes) -> T:
+def _parsed[T](what: str, position: int, parse: Callable[[bytes], T], untrusted: bytes) -> T:
     try:
         return parse(untrusted)
     except MalformedFrame as error:

@@ -141,7 +141,7 @@ def verify_acknowledgement(
         writes = [acknowledgement, *acknowledgement.get("forgets", ())]
         claimed = [(str(each["id"]), each.get("namespace")) for each in writes if "id" in each]
         claimed += [(str(id), None) for id in acknowledgement.get("ids", ())]
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         proofs = []
     if not proofs:
         raise MalformedFrame(

@@ -137,7 +137,7 @@ def _is_repeat(held: HeldWriteV2, drafts: Sequence[Draft], began_ms: int, now_ms
     return (
         len(held.drafts) == len(drafts)
         and held.on_conflict in ((), tuple(each.on_conflict for each in drafts))
-        and all(map(is_same, (each.to_draft() for each in held.drafts), drafts))
+        and all(map(is_same, (each.to_draft() for each in held.drafts), drafts, strict=False))
     )
 
 

@@ -43,7 +43,7 @@ def failures(home: Path) -> dict[Capture, str]:
     for path in _files(home):
         try:
             agent, folder, transcript, reason = map(str, json.loads(path.read_bytes()))
-        except (FileNotFoundError, ValueError, TypeError):  # another capture is changing it
+        except FileNotFoundError, ValueError, TypeError:  # another capture is changing it
             continue
         found[Capture(agent, folder, transcript)] = reason
     return found

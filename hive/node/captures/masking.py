@@ -8,11 +8,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hive.memory.credentials import credential_in
-
-Piece = TypeVar("Piece", bound=Mapping[str, Any])
 
 MASK: Final = "***"
 _SINGLE_WORD: Final = re.compile(
@@ -61,7 +59,7 @@ _CODE: Final = re.compile(r"[\w.]+[(\[](?:[\"']|\S*[)\],]|$)|\$[{(A-Z]|[{\[(](?:
 """A call, a subscript, a variable or a value that is already masked."""
 
 
-def without_credentials(pieces: Sequence[Piece]) -> list[Piece]:
+def without_credentials[Piece: Mapping[str, Any]](pieces: Sequence[Piece]) -> list[Piece]:
     """Drops each message with a key or token. The pieces of a long message share their source."""
     dropped = {
         each.get("source")

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 SLICE_S: Final = 0.002
 
 
-async def paced_map(function: Callable[[T], R], items: Iterable[T]) -> list[R]:
+async def paced_map[T, R](function: Callable[[T], R], items: Iterable[T]) -> list[R]:
     """Like `list(map(...))`, but yields to other tasks every `SLICE_S`."""
     results = []
     now = trio.lowlevel.current_clock().current_time

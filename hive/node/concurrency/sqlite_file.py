@@ -150,7 +150,7 @@ class SqliteFile:
                 self._path.touch(0o600, exist_ok=False)
             opened += (sqlite3.connect(self._path, check_same_thread=False) for _ in range(2))
             opened[0].executescript(f"{_PRAGMAS} BEGIN; {self._schema} COMMIT;")
-        except (OSError, sqlite3.Error):
+        except OSError, sqlite3.Error:
             _close_all(opened)
             raise
         self._connections += opened
@@ -164,7 +164,7 @@ class SqliteFile:
                 with closing(self._connect_without_writing()) as source:
                     source.backup(memory)
             memory.executescript(f"BEGIN; {self._schema} COMMIT;")
-        except (OSError, sqlite3.Error):
+        except OSError, sqlite3.Error:
             memory.close()
             raise
         return memory

@@ -79,7 +79,7 @@ class TaskTokens:
         if (found := self._verified.get(text)) is None:
             try:
                 found = self._verify(base64.b32decode(text + "=" * (-len(text) % 8), casefold=True))
-            except (ValueError, TypeError):
+            except ValueError, TypeError:
                 raise _refusal() from None
             self._verified.put(text, found)
         return found

@@ -325,7 +325,7 @@ class RecordRenewal:
         """An agent's request, or none if its key is unavailable; the next pass retries."""
         try:
             return [await signing.in_thread(make, self._signers.named(AGENT_PREFIX + name))]
-        except (CustodyUnavailable, MissingKey):
+        except CustodyUnavailable, MissingKey:
             return []
 
     def has_renewed_parent(self, signed: Signed[Any]) -> bool:

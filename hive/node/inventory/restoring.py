@@ -194,7 +194,7 @@ def _newer(store: Path, backup: Path, say: Callable[[str], None]) -> LmdbStore |
             continue
         try:
             found = LmdbStore(place)
-        except (StateError, OutOfMemory, DiskFull):  # intact, so its forgets must be carried over
+        except StateError, OutOfMemory, DiskFull:  # intact, so its forgets must be carried over
             raise
         except HiveError as error:
             say(f"{place} cannot be opened ({error}); nothing is carried over from it.")

@@ -241,7 +241,7 @@ class ImportHistory(_NodePlace):
             version = status.st_ino, status.st_size, status.st_mtime_ns
             if version != self._clean_version and has_plain_names(self._path.read_bytes()):
                 return True
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return False
         except OSError:  # `review` reports it
             return True

@@ -170,7 +170,7 @@ class StandbyKeys:
         try:
             for handover in answers:
                 self._store(self._updates(handover.keys))
-        except (HiveError, OSError):
+        except HiveError, OSError:
             self.has_unstored_key = True
             raise
 

@@ -30,7 +30,7 @@ async def run(node: NodeParts) -> None:
         pass
     except OSError as error:
         raise sqlite_fault(error, file, "") from None
-    except (ValueError, OverflowError, RecursionError):
+    except ValueError, OverflowError, RecursionError:
         raise StoreError(
             f"the node's {FILE} is damaged", hint="delete it and create the tokens again"
         ) from None

@@ -359,7 +359,7 @@ class Links:
     async def _dial(self, wanted: ev.OpenStream) -> None:
         try:
             stream = await self._connect(wanted)
-        except (HiveError, trio.TooSlowError):
+        except HiveError, trio.TooSlowError:
             self.drops["dial"] += 1
             stream = None
         if stream is None:
@@ -407,7 +407,7 @@ class Links:
                 nursery.start_soon(self._send, link, stream)
                 await self._receive(peer, link, stream)
                 nursery.cancel_scope.cancel()
-        except* (RemoteError, ResourceError):
+        except* RemoteError, ResourceError:
             self.drops["stream_broken"] += self._links.get(peer) is link  # not if we closed it
         finally:
             self._stream_ended(peer, link, stream)
@@ -422,7 +422,7 @@ class Links:
                     self._replace_handshake(peer, timeout)
                 await stream.send(_NEW if held is None else _HELD)
                 first = await stream.receive()
-        except (RemoteError, ResourceError):
+        except RemoteError, ResourceError:
             return None
         finally:
             if self._handshakes.get(peer) is timeout:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -37,8 +37,6 @@ from hive.trust.seals.head_tree import ABOVE_ALL, HeadPage
 from hive.trust.seals.paged_seals import paged
 from hive.trust.verification.archive import RecordArchive
 from hive.wire.ids import ZERO_DIGEST, Digest, Inception
-
-T = TypeVar("T")
 
 NOT_COLLECTED: Final = CollectedHeads()
 
@@ -97,7 +95,7 @@ async def seal_in_slices(
     return await sized(len(heads) + len(collected.heads), make)
 
 
-async def sized(log_count: int, work: Callable[[], T]) -> T:
+async def sized[T](log_count: int, work: Callable[[], T]) -> T:
     """Runs work on a seal: in a thread if the seal is large, and else without a checkpoint."""
     return await trio.to_thread.run_sync(work) if log_count > SEAL_ENTRY_COUNT_MAX else work()
 

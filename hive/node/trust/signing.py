@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextvars import ContextVar, copy_context
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 
 import trio
 
@@ -24,8 +24,6 @@ from hive.trust.crypto.keys import PublicKey
 RUN_COUNT_MAX: Final = 16
 THREAD_COUNT_MAX: Final = 64
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _STARTED_MS: Final = ContextVar("started_ms", default=0)
 _LIMITER: Final = trio.lowlevel.RunVar[trio.CapacityLimiter | None]("signing")
@@ -40,7 +38,7 @@ def record_time_ms() -> int:
     return _STARTED_MS.get() or clocks.now_ms()
 
 
-async def in_thread(function: Callable[..., T], *arguments: object) -> T:
+async def in_thread[T](function: Callable[..., T], *arguments: object) -> T:
     """Runs a call that waits for a device, without using up the threads of the store and index."""
     limiter = _LIMITER.get(None) or trio.CapacityLimiter(THREAD_COUNT_MAX)
     _LIMITER.set(limiter)
@@ -49,7 +47,7 @@ async def in_thread(function: Callable[..., T], *arguments: object) -> T:
     )
 
 
-async def run(function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+async def run[**P, T](function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
     """Calls `function` on the loop. With software keys it runs once, without a checkpoint."""
     fetched: dict[tuple[PublicKey, bytes], bytes | CustodyUnavailable] = {}
 

@@ -194,7 +194,7 @@ def _json_object(untrusted: bytes) -> dict[str, Any]:
         raise ValueError(f"the document exceeds {DOCUMENT_BYTES_MAX} bytes")
     try:
         found = json.loads(untrusted)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         found = None
     if not isinstance(found, dict):
         raise ValueError("the document is not a JSON object")
@@ -220,7 +220,7 @@ def _signing_key(jwk: dict[str, Any]) -> Key | None:
     fields = {name: jwk[name] for name in jwk.keys() & _KEY_FIELDS}
     try:
         public = jwt.PyJWK(fields).key
-    except (jwt.PyJWTError, ValueError, TypeError, KeyError):
+    except jwt.PyJWTError, ValueError, TypeError, KeyError:
         return None
     is_weak = jwk["kty"] == "RSA" and public.key_size < RSA_BITS_MIN
     return None if is_weak else Key(jwk.get("kid"), jwk.get("alg"), fields)

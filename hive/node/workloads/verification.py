@@ -47,7 +47,7 @@ async def verify(
         raise _refusal(f"is longer than {TOKEN_BYTES_MAX} bytes", "ask for one with fewer claims")
     try:
         token = jwt.decode_complete(untrusted, options={"verify_signature": False})
-    except (jwt.PyJWTError, ValueError, RecursionError):
+    except jwt.PyJWTError, ValueError, RecursionError:
         raise _refusal("is malformed", "send the token as its issuer made it") from None
     claims, algorithm, key_id = (
         token["payload"],
@@ -124,7 +124,7 @@ def _is_signed_by(untrusted: str, algorithm: str, key: Key) -> bool:
         return False
     try:
         jwt.PyJWS().decode(untrusted, jwt.PyJWK(key.jwk, algorithm), algorithms=[algorithm])
-    except (jwt.PyJWTError, TypeError, ValueError):  # also a key of another type
+    except jwt.PyJWTError, TypeError, ValueError:  # also a key of another type
         return False
     return True
 

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import field
 from heapq import heappop, heappush
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.messages import Request, encode_message
@@ -34,11 +34,9 @@ REQUEST_BITS: Final = 64
 TRY_BITS: Final = 3
 """The low bits of a request id that number the transmission, which allows eight."""
 
-Purpose = TypeVar("Purpose")
-
 
 @dataclass(slots=True)
-class Exchange(Generic[Purpose]):
+class Exchange[Purpose]:
     """A request in flight. Times are in monotonic microseconds."""
 
     peer: PeerId
@@ -52,7 +50,7 @@ class Exchange(Generic[Purpose]):
     """Whether this try's timeout was already extended because this node was late."""
 
 
-class Rpc(Generic[Purpose]):
+class Rpc[Purpose]:
     """The exchanges in flight, and the round-trip estimates."""
 
     def __init__(self, config: DiscoveryConfig, stream: Stream) -> None:

@@ -7,12 +7,10 @@ Fixed retry intervals keep an overloaded peer overloaded. Each delay doubles up 
 from __future__ import annotations
 
 from collections.abc import Hashable
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from hive.protocol.limits.bounded import BoundedMap
 from hive.wire.randomness import Stream
-
-K = TypeVar("K", bound=Hashable)
 
 FORGIVEN_MULTIPLE: Final = 4
 """The delay resets to the shortest if no attempt is made for this multiple of the last delay."""
@@ -77,7 +75,7 @@ class _Pause(NamedTuple):
     ends_at: int
 
 
-class Backoff(Generic[K]):
+class Backoff[K: Hashable]:
     """A delay per name (at most `names_max`) that doubles from `first_us` to `longest_us`."""
 
     def __init__(self, first_us: int, longest_us: int, names_max: int, stream: Stream) -> None:

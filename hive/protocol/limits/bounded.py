@@ -10,16 +10,13 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable
 from itertools import islice
 from operator import itemgetter
-from typing import Final, Generic, TypeVar
-
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
+from typing import Final
 
 DROPPED_DIVISOR: Final = 64
 """A full map evicts an extra `count_max / DROPPED_DIVISOR` entries, to amortise the cost."""
 
 
-class BoundedMap(Generic[K, V]):
+class BoundedMap[K: Hashable, V]:
     """A map of at most `count_max` entries, which evicts the oldest when it is full."""
 
     __slots__ = ("_count_max", "_entries")
@@ -71,7 +68,7 @@ class BoundedMap(Generic[K, V]):
         return list(self._entries.items())
 
 
-class SharedMap(Generic[K, V]):
+class SharedMap[K: Hashable, V]:
     """A map bounded by count and bytes, in which every entry belongs to an organisation.
 
     When it is full, the organisation with the largest share loses its oldest entry, so a flood
@@ -136,7 +133,7 @@ class SharedMap(Generic[K, V]):
         return [(key, value) for key, (_, value, _) in self._entries.items()]
 
 
-def in_turn(entries: Iterable[V], org_of: Callable[[V], bytes]) -> list[V]:
+def in_turn[V](entries: Iterable[V], org_of: Callable[[V], bytes]) -> list[V]:
     """The first entry of each organisation, then the second of each, and so on.
 
     Any prefix of the result is thus shared fairly, however many entries an organisation has.

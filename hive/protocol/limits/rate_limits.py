@@ -157,7 +157,7 @@ class _Account:
         """The level of the emptiest bucket, relative to a full one at full health."""
         self.refill(now)
         rates = _rates(self._config, self._multiple, FULL_HEALTH)
-        return min(map(TokenBucket.permille_of, self._buckets, rates))
+        return min(map(TokenBucket.permille_of, self._buckets, rates, strict=False))
 
     def is_idle(self, now: MonotonicUs) -> bool:
         """True if it has been unused for as long as an empty bucket takes to fill."""

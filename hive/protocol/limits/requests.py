@@ -6,12 +6,10 @@ Both only say what to send and when. The component builds the frames and verifie
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Sequence
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.wire.ids import PeerId
-
-K = TypeVar("K", bound=Hashable)
 
 
 class Pins(Protocol):
@@ -21,7 +19,7 @@ class Pins(Protocol):
         """Replaces the peers that `owner` needs streams to."""
 
 
-class RequestTracker(Generic[K]):
+class RequestTracker[K: Hashable]:
     """The unanswered requests of one component, which bounds their number.
 
     It keeps a stream open to each awaited peer. A request is due at once, again after growing

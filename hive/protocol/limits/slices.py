@@ -81,7 +81,7 @@ class Jobs:
             self._next_at = MonotonicUs(now_us + multiple * self._pause_us)
 
 
-def finish(work: Work[T], slice: Slice, lines: int = 1 << 30) -> T:
+def finish[T](work: Work[T], slice: Slice, lines: int = 1 << 30) -> T:
     """Runs `work` to completion without pausing. For tools and tests."""
     slice.begin(lines)
     while True:

@@ -6,7 +6,7 @@ are reproducible. The caller passes the time.
 
 from __future__ import annotations
 
-from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 
 from hive.wire.clock import SECOND_US
 
@@ -86,10 +86,7 @@ class _Ordered(Protocol):
     def __hash__(self) -> int: ...
 
 
-N = TypeVar("N", bound=_Ordered)
-
-
-class TokenBuckets(Generic[N]):
+class TokenBuckets[N: _Ordered]:
     """One bucket per name, with `burst` tokens and one more every `refill_us`.
 
     At `names_max` names, full buckets are dropped, or else the one that will be full soonest.

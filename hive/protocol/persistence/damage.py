@@ -92,7 +92,7 @@ class Inspector:
             by_author = self._is_signed(delta.header.leaf, *subject, delta.proof.signature)
             claim = Receipt.LABEL, receipt.subject, receipt.signature
             return by_author and self._is_signed(writer, *claim)
-        except (MalformedFrame, TypeError, ValueError):  # a field of another type or length
+        except MalformedFrame, TypeError, ValueError:  # a field of another type or length
             return False
 
     def _is_signed(self, record: bytes, label: str, subject: bytes, signature: bytes) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import asdict, replace
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
@@ -112,7 +112,7 @@ class WhereQuestion(RecallQuestion):
             return plain
         clauses = list(_in_postfix_order(filter.where))
         where = tuple(_packed(each) for each in clauses if isinstance(each, Condition))
-        fields = asdict(plain) | {"where": where, "key_prefix": filter.key_prefix}
+        fields: dict[str, Any] = asdict(plain) | {"where": where, "key_prefix": filter.key_prefix}
         if len(where) == len(clauses):
             return cls(**fields)
         return OrQuestion(**fields, postfix=tuple(map(_step, clauses)))

@@ -86,7 +86,7 @@ def parse_vectors(untrusted: bytes, count: int) -> Floats:
         if None in by_index.values():
             raise InputRejected("the endpoint returned null for a vector")
         vectors = np.array([by_index[at] for at in range(count)], dtype=np.float64)
-    except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError:
         raise ModelUnavailable(
             "the endpoint did not return a list of equally long vectors in OpenAI's format; "
             f"check {_CHECK_URL}"

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from math import pi, sqrt
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -42,8 +42,6 @@ ROW_BYTES: Final = 96
 """The columns of one row, with their room to grow."""
 POSTING_BYTES: Final = 11
 """The most that one term of a row takes: if no other row has it, also its entry among the terms."""
-
-Name = TypeVar("Name", str, bytes)
 
 
 class SketchRow(NamedTuple):
@@ -381,11 +379,11 @@ class Sketch:
                 setattr(self, name, grown)
 
 
-def _numbered(numbers: dict[Name, int], names: Iterable[Name]) -> list[int]:
+def _numbered[Name: (str, bytes)](numbers: dict[Name, int], names: Iterable[Name]) -> list[int]:
     return [numbers.setdefault(name, len(numbers)) for name in names]
 
 
-def _table(numbers: dict[Name, int], names: Iterable[Name]) -> Mask:
+def _table[Name: (str, bytes)](numbers: dict[Name, int], names: Iterable[Name]) -> Mask:
     table = np.zeros(len(numbers), dtype=np.bool_)
     table[[numbers[name] for name in names if name in numbers]] = True
     return table

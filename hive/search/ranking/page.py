@@ -71,7 +71,7 @@ class _Builder:
             scores = accumulate((each.score for each in hits), min)
             strengths = (each.is_strong for each in hits)
             whole = (complete.get(self._key(each), each) for each in hits)
-            return list(map(self._credited, whole, scores, strengths))
+            return list(map(self._credited, whole, scores, strengths, strict=False))
 
         hits = sorted(ranked[: self._query.count], key=attrgetter("is_ended"))
         return Page(finished(hits), finished(rivals), self._is_exact)

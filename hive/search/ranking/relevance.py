@@ -249,4 +249,4 @@ def _has_only_other_numbers(text: str, query: str) -> bool:
     numbers = [named.parts for named in whole_identifiers(text) if named.series in series]
     # One may continue the other, as the branch `OPS-12-export` continues `OPS-12`.
     pairs = ((wanted.parts, parts) for wanted in asked for parts in numbers)
-    return bool(numbers) and not any(all(map(eq, *pair)) for pair in pairs)
+    return bool(numbers) and not any(all(map(eq, *pair, strict=False)) for pair in pairs)

@@ -412,7 +412,9 @@ class Retrieval:
                 stamps, stated = (clock.tolist() for clock in corpus.clocks(np.array(group)))
                 orgs = corpus.orgs[group].tolist()
                 ids, owners = map(corpus.delta_id, group), (corpus.org_ids[org] for org in orgs)
-                listed = earliest_duplicates(list(map(Duplicate, stamps, ids, owners)))
+                listed = earliest_duplicates(
+                    list(map(Duplicate, stamps, ids, owners, strict=False))
+                )
                 found[key] = listed, len(group), max(stated)
         return found
 

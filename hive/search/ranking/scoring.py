@@ -26,7 +26,7 @@ from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
 from hive.search.ranking.folding import fingerprint
 from hive.search.storage.catalogue import SPARSE_DIVISOR, Integers, Mask
-from hive.search.storage.contents import Contents, Scalar, inner_products
+from hive.search.storage.contents import Contents, inner_products
 from hive.search.storage.frequencies import count_rows
 from hive.search.storage.layout import Layout
 from hive.search.storage.postings import Piece, Postings, run_bounds
@@ -528,7 +528,11 @@ class Corpus:
 def term_weights(query: QueryTerms, count: int, frequencies: Sequence[int]) -> list[int]:
     """The BM25 weight of each term, given how many of `count` rows contain it."""
     weights = [max(1, inverse_document_frequency(count, each)) for each in frequencies]
-    return list(map(query.weight, range(len(weights)), weights)) if query.percents else weights
+    return (
+        list(map(query.weight, range(len(weights)), weights, strict=False))
+        if query.percents
+        else weights
+    )
 
 
 def most_frequent(
@@ -614,5 +618,5 @@ def _pooled(namespaces: Sequence[Contents]) -> Postings:
     return pooled
 
 
-def _joined(arrays: Sequence[NDArray[Scalar]]) -> NDArray[Scalar]:
+def _joined[Scalar: np.generic](arrays: Sequence[NDArray[Scalar]]) -> NDArray[Scalar]:
     return arrays[0] if len(arrays) == 1 else np.concatenate(arrays, axis=-1)

@@ -57,7 +57,7 @@ class _JoinedColumn:
         self.rest = np.concatenate([self.first[:0], *arrays[1:]])
 
     def take(self, slots: Integers) -> NDArray[Any]:
-        found = self.first.take(slots, mode="clip")
+        found: NDArray[Any] = self.first.take(slots, mode="clip")
         if len(self.rest) and len(later := (slots >= len(self.first)).nonzero()[0]):
             found[later] = self.rest.take(slots[later] - len(self.first))
         return found

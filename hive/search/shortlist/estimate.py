@@ -311,7 +311,8 @@ class Estimate:
         if self._is_led_by_words:
             cosine_per_bit *= COARSE_WEIGHT
         counts = self.sketch.equal_signs(probe, self._size, group.few)
-        return counts * np.uint16(max(1, round(unit * cosine_per_bit)))
+        scaled: NDArray[np.uint16] = counts * np.uint16(max(1, round(unit * cosine_per_bit)))
+        return scaled
 
     @property
     def _is_led_by_words(self) -> bool:

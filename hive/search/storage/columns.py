@@ -21,7 +21,7 @@ from numpy.typing import NDArray
 from hive.memory.queries.filters import NOTHING_ENDED, UNBOUNDED, Ended, RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.storage.catalogue import Catalogue, Integers, Mask, sole_org_in
-from hive.search.storage.contents import DELTA_ID_BYTES, ContentArrays, Contents, Scalar, grown
+from hive.search.storage.contents import DELTA_ID_BYTES, ContentArrays, Contents, grown
 from hive.search.storage.ended import EndedSlots
 from hive.search.storage.layout import Layout
 from hive.search.storage.snapshots import Chunk, SnapshotBroken
@@ -507,7 +507,7 @@ class _Reader:
         self._content = content
         self._offset = offset
 
-    def take(self, scalar: type[Scalar], count: int) -> NDArray[Scalar]:
+    def take[Scalar: np.generic](self, scalar: type[Scalar], count: int) -> NDArray[Scalar]:
         column = np.frombuffer(self._content, dtype=scalar, count=count, offset=self._offset)
         self._offset += column.nbytes
         return column.copy()

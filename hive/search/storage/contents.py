@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import numpy as np
 import simsimd
@@ -20,8 +20,6 @@ SCAN_ROWS = 2_048
 GATHER_COST = 4
 """Comparing one selected vector takes as long as scanning this many."""
 FORGOTTEN_TERM = 0
-
-Scalar = TypeVar("Scalar", bound=np.generic)
 
 
 class ContentArrays(NamedTuple):
@@ -250,7 +248,7 @@ def inner_products(vectors: NDArray[np.int8], vector: NDArray[np.int8]) -> NDArr
     return np.asarray(found).ravel()
 
 
-def grown(column: NDArray[Scalar], capacity: int) -> NDArray[Scalar]:
+def grown[Scalar: np.generic](column: NDArray[Scalar], capacity: int) -> NDArray[Scalar]:
     larger = np.zeros((capacity, *column.shape[1:]), dtype=column.dtype)
     larger[: len(column)] = column
     return larger

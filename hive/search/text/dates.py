@@ -201,7 +201,7 @@ def _read(
         parts["coming"] = ""
     try:
         return reader(parts, today)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -103,6 +103,6 @@ def _last_port(path: Path) -> int:
     """0 if none was saved, or if the file is damaged."""
     try:
         port = int(path.read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
     return port if 0 < port <= 65_535 else 0

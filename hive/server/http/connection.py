@@ -130,7 +130,7 @@ class HttpServer(TCPServer):
                 "scheme": "https" if is_tls else "http",
                 "root_path": "",
             }
-        except (OSError, trio.BrokenResourceError, trio.TooSlowError):
+        except OSError, trio.BrokenResourceError, trio.TooSlowError:
             return  # the client has gone, or does not speak TLS
         self._direct = DirectServer(self.stream, cast("Any", self.app).app, self.config, scope)
         connection.close_when_idle = self._direct.stop

@@ -146,5 +146,5 @@ def _options(schema: Schema) -> dict[str, Schema]:
 def _decoded(text: str) -> Any:
     try:
         return json.loads(text.lower() if text in ("True", "False") else text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text

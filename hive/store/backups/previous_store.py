@@ -55,7 +55,7 @@ class Note(NamedTuple):
         try:
             erasures, flag, *rest = (folder / NOTE_FILE).read_text("ascii").split(" ")
             headers = tuple(Header.from_body_untrusted(bytes.fromhex(each)) for each in rest)
-        except (OSError, ValueError, MalformedFrame):
+        except OSError, ValueError, MalformedFrame:
             return cls()
         return cls(erasures, flag != "0", headers)
 
@@ -99,7 +99,7 @@ def erase_in(
             erasing = _Pass(previous, store, org_of, is_expired)
             has_other_text = erasing.run(checkpoint)
             note = Note(erasures, has_other_text, erasing.first_to_expire)
-    except (StateError, DiskFull, OutOfMemory):  # the next pass tries again
+    except StateError, DiskFull, OutOfMemory:  # the next pass tries again
         raise
     except StoreError:
         note = Note(erasures)

@@ -145,7 +145,7 @@ class Pack:
                 previous = self._id(range(nth)[-previous])
             commitment = commitment_of(body) if body else self._digest(nth)
             sequence = fields.sequence_offset + nth
-            values = (*fields.front, sequence, previous, *fields.back, commitment)
+            values: tuple[Any, ...] = (*fields.front, sequence, previous, *fields.back, commitment)
             encoded = encode((Header.LABEL, Header.VERSION, *values))
             id = self._digest(nth) if self._keeps_id(nth) else Header.id_of(encoded)
             self._headers[nth] = DeltaId(id), Header(*values), encoded

@@ -154,7 +154,7 @@ def open_tables(env: Any, *, is_writable: bool) -> Tables:
 def _require_known_schema(env: Any) -> None:
     try:
         meta = env.open_db(b"meta", create=False)
-    except (lmdb.NotFoundError, lmdb.ReadonlyError, lmdb.IncompatibleError):
+    except lmdb.NotFoundError, lmdb.ReadonlyError, lmdb.IncompatibleError:
         raise StoreDamaged("the file is not a hive store", hint=DAMAGED_HINT) from None
     with env.begin() as txn:
         value = txn.get(_SCHEMA_NAME, db=meta)

@@ -147,7 +147,7 @@ class Database:
         require_usable(url)
         try:
             self._options: dict[str, Any] = {**_DEFAULTS, **conninfo_to_dict(url)}
-        except (psycopg.Error, UnicodeError):
+        except psycopg.Error, UnicodeError:
             raise invalid_url() from None
         self._options["client_encoding"] = "utf8"  # or a SQL_ASCII database returns bytes
         self.org, self.node = org, node

@@ -83,7 +83,7 @@ def source_towards(host: str) -> str:
     with socket.socket(family, socket.SOCK_DGRAM) as probe:
         try:
             probe.connect((host, 9))
-        except (OSError, TypeError):
+        except OSError, TypeError:
             return ""
         name: str = probe.getsockname()[0]
     return name

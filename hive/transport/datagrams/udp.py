@@ -122,7 +122,7 @@ class UdpCarrier:
                 self._socket.sendmsg([datagram], [source], 0, address)
         except BlockingIOError:
             return False
-        except (OSError, ValueError, OverflowError, TypeError):  # the last: a NUL in the host
+        except OSError, ValueError, OverflowError, TypeError:  # the last: a NUL in the host
             if source is not None:  # this host may have lost that address
                 return self._try(address, datagram, None)
             self.losses[Loss.NETWORK] += 1

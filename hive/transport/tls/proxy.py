@@ -57,7 +57,7 @@ class Proxy:
         try:
             parts = urlsplit(url if "://" in url else f"http://{url}")
             address = parse_seed(format_address((parts.hostname or "", parts.port or 80)))
-        except (ValueError, ConfigError):
+        except ValueError, ConfigError:
             raise ConfigError("the proxy is not a valid URL", hint=_URL_HINT) from None
         has_rest = parts.path.strip("/") or parts.query or parts.fragment
         if parts.scheme != "http" or has_rest or not url.isprintable():
@@ -102,7 +102,7 @@ class Proxy:
         try:
             with trio.fail_after(deadline_s):
                 stream = await trio.open_tcp_stream(*self.address)
-        except (OSError, trio.TooSlowError):
+        except OSError, trio.TooSlowError:
             hint = "check the proxy's host and port, and that it is running"
             raise ProxyError(f"{self} is unreachable", hint=hint) from None
         try:

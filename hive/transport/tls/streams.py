@@ -235,7 +235,7 @@ class TlsStreams:
                     return tls, self._bind(tls)
                 except trio.TooSlowError:
                     self.ends[StreamEnd.TOO_SLOW] += 1
-                except (trio.BrokenResourceError, MalformedFrame, ConfigError):
+                except trio.BrokenResourceError, MalformedFrame, ConfigError:
                     self.ends[StreamEnd.HANDSHAKE] += 1  # ConfigError: we have no leaf yet
                 except TransportError:
                     self.ends[StreamEnd.UNKNOWN_NODE] += 1

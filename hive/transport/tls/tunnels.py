@@ -130,7 +130,7 @@ class Tunnels:
                     await self._run(tunnel, stream)
                 else:
                     self.drops["no_place"] += 1
-            except (RemoteError, TransportError):
+            except RemoteError, TransportError:
                 self.drops["broken"] += 1
             finally:
                 self._unproven.leave(scope)
@@ -158,7 +158,7 @@ class Tunnels:
                 nursery.start_soon(self._send, tunnel, stream)
                 await self._receive(tunnel, stream)
                 nursery.cancel_scope.cancel()
-        except* (RemoteError, TransportError):
+        except* RemoteError, TransportError:
             self.drops["broken"] += 1
 
     async def _send(self, tunnel: Tunnel, stream: FrameStream) -> None:

@@ -78,7 +78,7 @@ def _payload(title: str, header: str, body: str) -> bytes:
         raise MalformedFrame("the file's second line is damaged", hint=_RESEND)
     try:
         payload = base64.b64decode(body, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         payload = None
     announced = int(found[1])
     expected_characters = -(-announced // 3) * 4

@@ -38,7 +38,7 @@ class DatagramKey:
         """`crypto_box_beforenm`; None if their key is too short or a low-order point."""
         try:
             shared: bytes = sodium.crypto_box_beforenm(their_public, self._secret)
-        except (CryptoError, RuntimeError, ValueError, TypeError):
+        except CryptoError, RuntimeError, ValueError, TypeError:
             return None
         return shared
 
@@ -91,7 +91,7 @@ def open_box(key: bytes, nonce: bytes, untrusted_box: bytes) -> bytes | None:
     """The plaintext, or None if authentication fails."""
     try:
         opened: bytes = sodium.crypto_box_open_easy_afternm(untrusted_box, nonce, key)
-    except (CryptoError, ValueError, TypeError):
+    except CryptoError, ValueError, TypeError:
         return None
     return opened
 

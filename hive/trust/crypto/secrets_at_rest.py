@@ -68,7 +68,7 @@ def open_secret(key: bytes, nonce: bytes, untrusted_box: bytes) -> bytes | None:
     """The decrypted secret, or None if authentication fails."""
     try:
         opened: bytes = sodium.crypto_secretbox_open(untrusted_box, nonce, key)
-    except (CryptoError, ValueError, TypeError):
+    except CryptoError, ValueError, TypeError:
         return None
     return opened
 

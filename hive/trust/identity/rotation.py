@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterable, Sequence
-from typing import TypeVar
 
 from hive.errors import StateError
 from hive.trust.crypto.keys import PublicKey
@@ -31,10 +30,8 @@ from hive.trust.revocation import ROTATED, make_revocation
 from hive.wire.ids import FederationId, Inception, RecordId
 from hive.wire.schema import Record
 
-M = TypeVar("M", bound=NodeRecord | AgentRecord)
 
-
-def next_generation(
+def next_generation[M: NodeRecord | AgentRecord](
     parent: RecordId,
     old: Signed[M],
     *,

@@ -227,7 +227,7 @@ def _certificate_untrusted(untrusted_der: bytes) -> x509.Certificate:
     try:
         certificate = x509.load_der_x509_certificate(untrusted_der)
         _validity_of(certificate)  # OpenSSL accepts the year 0, which Python rejects
-    except (ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion):
+    except ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion:
         raise MalformedFrame("not a certificate") from None
     return certificate
 
@@ -263,7 +263,7 @@ def _is_signed_by(certificate: x509.Certificate, key: PublicKey) -> bool:
             public.verify(certificate.signature, body)
         else:
             public.verify(certificate.signature, body, ec.ECDSA(hashes.SHA256()))
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return False
     return True
 

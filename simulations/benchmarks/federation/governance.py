@@ -26,7 +26,7 @@ from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
 from statistics import median
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hive.client.client import connect
 from hive.custody.file import FileKeyring
@@ -45,8 +45,6 @@ ORGS: Final = ("acme", "bell", "corp")
 ROUND_TRIPS_GOAL: Final = 2.2
 FAILOVER_GOAL_MS: Final = 2_000
 PATIENCE_S: Final = 90
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,7 +184,7 @@ def _timed_ms(work: Callable[[], object]) -> float:
     return (clocks.read().monotonic_us - began_us) / 1_000
 
 
-def _eventually(attempt: Callable[[], T | None]) -> T:
+def _eventually[T](attempt: Callable[[], T | None]) -> T:
     for _ in range(PATIENCE_S * 5):
         if (result := attempt()) is not None:
             return result

@@ -225,7 +225,9 @@ def _long_prompt(texts: Sequence[str], seed: str) -> str:
 
 def _agreements(own: Chosen, baseline: Chosen) -> Figures:
     """The share of the prompts for which both programs chose the same memories."""
-    return {f"{name}_agreement": fmean(map(eq, own[name], baseline[name])) for name in own}
+    return {
+        f"{name}_agreement": fmean(map(eq, own[name], baseline[name], strict=False)) for name in own
+    }
 
 
 def _writing_partner(store: SharedStore) -> AbstractContextManager[object]:

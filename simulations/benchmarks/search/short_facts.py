@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import chain
 from statistics import fmean
-from typing import Final, TypeVar
+from typing import Final
 from zlib import crc32
 
 from hive.search.embedders.static import Embedder
@@ -17,7 +17,6 @@ from .facts import Fact, everyday, facts, histories, kinds, subjects
 from .question_answering import Shared
 from .question_sets import Collection, Text
 
-T = TypeVar("T")
 Figure = Callable[[], float]
 Asked = list[tuple[Shared, str, int]]
 """A store, a question, and the number of its answer there."""
@@ -146,7 +145,7 @@ def _siblings(groups: list[list[list[str]]]) -> Iterator[Fact]:
                 yield Fact(question, answer, [], [answer.replace(own[-1], other)])
 
 
-def _in_part(by_language: dict[str, T], is_english: bool) -> list[T]:
+def _in_part[T](by_language: dict[str, T], is_english: bool) -> list[T]:
     return [each for code, each in by_language.items() if (code == ENGLISH) == is_english]
 
 

@@ -72,7 +72,7 @@ class Comparison:
         versions = dict.fromkeys(system.version for system in self.systems)
         return [
             *(
-                f"{label:34}" + "".join(map(str.rjust, cells, widths))
+                f"{label:34}" + "".join(map(str.rjust, cells, widths, strict=False))
                 for label, cells in self.table().items()
             ),
             "",

@@ -116,7 +116,9 @@ class StorageReport:
     @property
     def goal_met(self) -> bool:
         """Whether every row reaches its goal."""
-        parts = (*self.writes, *self.sizes, *([self.aged] if self.aged else ()))
+        parts: list[WriteRow | BytesRow | AgedReport] = [*self.writes, *self.sizes]
+        if self.aged:
+            parts.append(self.aged)
         return all(part.goal_met for part in parts)
 
     def as_dict(self) -> dict[str, object]:

@@ -12,15 +12,12 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from itertools import islice
 from queue import Empty, SimpleQueue
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from hive.errors import ConfigError, StateError, extra_hint
 
 from .pool import Died
 from .provenance import build
-
-Task = TypeVar("Task")
-Result = TypeVar("Result")
 
 CONNECT_S: Final = 20
 RECOUNT_INTERVAL_S: Final = 1
@@ -30,7 +27,7 @@ SETTINGS: Final = {
 }
 
 
-class DaskPool(Generic[Task, Result]):
+class DaskPool[Task, Result]:
     """A local Dask cluster of `count` workers, or the existing cluster at `scheduler`."""
 
     def __init__(self, work: Callable[[Task], Result], count: int, scheduler: str = "") -> None:
@@ -129,7 +126,9 @@ class _OtherBuild(NamedTuple):
     host: str
 
 
-def _work_in_build(wanted: str, work: Callable[[Task], Result], task: Task) -> Result | _OtherBuild:
+def _work_in_build[Task, Result](
+    wanted: str, work: Callable[[Task], Result], task: Task
+) -> Result | _OtherBuild:
     """Results are labelled with the caller's build, and Dask compares only its own packages."""
     return work(task) if build() == wanted else _OtherBuild(platform.node())
 

@@ -13,17 +13,14 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
-from typing import Any, Concatenate, Final, Generic, TypeVar
-
-Task = TypeVar("Task")
-Result = TypeVar("Result")
+from typing import Any, Concatenate, Final
 
 _GC_THRESHOLD: Final = 50_000
 """Allocations between collections. A spawned process starts with Python's default of 700."""
 
 
 @dataclass(frozen=True, slots=True)
-class Died(Generic[Task]):
+class Died[Task]:
     """A worker ended in the middle of this task."""
 
     task: Task
@@ -45,13 +42,13 @@ class _Progressed:
 
 
 @dataclass(slots=True)
-class _Worker(Generic[Task]):
+class _Worker[Task]:
     process: BaseProcess
     pipe: Connection
     task: Task | None = None
 
 
-class Pool(Generic[Task, Result]):
+class Pool[Task, Result]:
     """A pool of `count` processes, each of which runs `work` on one task at a time."""
 
     def __init__(
@@ -101,7 +98,7 @@ class Pool(Generic[Task, Result]):
     def _receive(self, worker: _Worker[Task], task: Task) -> Result | Died[Task] | _Progressed:
         try:
             result: Result | Died[Task] | _Progressed = worker.pipe.recv()
-        except (EOFError, ConnectionResetError):
+        except EOFError, ConnectionResetError:
             result = Died(task, None)
         if not isinstance(result, Died):
             return result

@@ -72,6 +72,6 @@ def _commit() -> str:
                 ("status", "--porcelain", "--untracked-files=no"),
             )
         ]
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return UNKNOWN
     return f"{done[0]} with changes" if done[1] else done[0]

@@ -269,7 +269,7 @@ class Reader:
         if is_ready and self._keys.has_arrived(key, session.observer.model(node)):
             try:
                 await self.check_key(key)
-            except (QuorumNotMet, NotYetReplicated):
+            except QuorumNotMet, NotYetReplicated:
                 if session.is_calm:
                     raise
 

@@ -61,7 +61,7 @@ class Topic(ABC):
     async def accepts(self, node: str, token: str) -> bool:
         try:
             await self.call(node, "remember", bearer=token, text="Hello", namespace="acme/probe")
-        except (Unauthenticated, NotPermitted, Refused):
+        except Unauthenticated, NotPermitted, Refused:
             return False
         return True
 

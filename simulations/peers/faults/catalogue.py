@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from dataclasses import dataclass, field, fields
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.protocol.commands import Leave
@@ -28,8 +28,6 @@ GOODBYE_US: Final = 750 * MILLISECOND_US
 """How long a node keeps running after it announces its departure, as a real node does."""
 WHOLE_COUNT: Final = 1 << 20
 """A number of batches that no disk's queue reaches, so that a clean shutdown saves them all."""
-
-F = TypeVar("F", bound="NodeFault")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -107,7 +105,7 @@ class NodeFault(Fault):
         """Undoes the fault, and leaves the node's other active faults in effect."""
 
 
-def _active(kind: type[F], node: Node) -> list[F]:
+def _active[F: "NodeFault"](kind: type[F], node: Node) -> list[F]:
     """The node's active faults of one class, oldest first."""
     return [fault for fault in node.troubles if isinstance(fault, kind)]
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import numpy as np
 
@@ -12,10 +12,8 @@ SCANNED_COUNT: Final = 32
 _WINDOW_BYTES: Final = 8
 _FILTER_SIZE: Final = 16_777_213
 
-V = TypeVar("V")
 
-
-class Substrings(Generic[V]):
+class Substrings[V]:
     """Strings with a value each, indexed by eight of their bytes behind a one-hash Bloom filter."""
 
     def __init__(self) -> None:

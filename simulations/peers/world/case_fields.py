@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from types import UnionType
-from typing import Any, Final, TypeVar, get_type_hints
+from typing import Any, Final, get_type_hints
 
 from hive.errors import ConfigError
-
-Part = TypeVar("Part")
 
 _SIGNED: Final = ("jump_us", "drift_ppm")
 """Only these numbers may be negative."""
 
 
-def build_checked(cls: type[Part], given: Mapping[str, Any], *, kind: str = "") -> Part:
+def build_checked[Part](cls: type[Part], given: Mapping[str, Any], *, kind: str = "") -> Part:
     """Builds `cls` from its fields. Raises `ConfigError` if one is unknown, missing or invalid.
 
     Errors call the class `kind`, which by default is its name.

@@ -30,7 +30,7 @@ from ..world.federation import START_US
 from ..world.nodes import Node
 
 A = TypeVar("A", bound=Answer)
-Script: TypeAlias = Generator[str, None, None]
+Script: TypeAlias = Generator[str]
 """A generator that yields a description of what it is waiting for."""
 
 BATCH_COUNT: Final = 5

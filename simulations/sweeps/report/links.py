@@ -68,7 +68,7 @@ def _label(row: Result) -> str:
 def _over_time(row: Result, direction: str) -> Chart:
     timeline = _of(row)["timeline"]
     spans = [(each["from_s"], each["until_s"], each["name"]) for each in timeline["faults"]]
-    spans += [(*span, "catching up") for span in timeline.get("catch_ups", ())]
+    spans += [(start_s, end_s, "catching up") for start_s, end_s in timeline.get("catch_ups", ())]
     series = [
         Series(
             name=f"{ROLES[role]}: {name}",

@@ -105,11 +105,11 @@ def test_a_forget_erases_exactly_what_a_list_shows_or_is_refused(served, tmp_pat
         wanted = {"namespace": namespace, **drawn_filter(draw, imported)}
         try:
             shown = texts(hive, **wanted)
-        except (ConfigError, NotFound):
+        except ConfigError, NotFound:
             shown = None
         try:
             hive.forget_matching(**wanted)
-        except (ConfigError, NotFound):
+        except ConfigError, NotFound:
             outcomes["refused"] += 1
             shown = set()
         else:

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import trio
 
@@ -27,8 +27,6 @@ from hive.node.reporting.logs import Log
 from hive.testbed.federation import complete_founding
 from hive.testbed.loopback import free_addresses
 from hive.wire.clock import MonotonicUs, Now, WallUs
-
-T = TypeVar("T")
 
 ORGS = ("acme", "bell", "corp")
 REGIONS = {"acme": "eu-west", "bell": "us-east", "corp": "ap-south"}
@@ -55,7 +53,7 @@ def seconds() -> float:
     return _real_clock().monotonic_us / 1e6
 
 
-def eventually(check: Callable[[], T], what: str, within_s: float = PATIENCE_S) -> T:
+def eventually[T](check: Callable[[], T], what: str, within_s: float = PATIENCE_S) -> T:
     """Polls `check` and returns its first true value. Fails with `what` on timeout.
 
     Pauses grow with the wait, because a check often costs a node more than its other work.
@@ -68,7 +66,7 @@ def eventually(check: Callable[[], T], what: str, within_s: float = PATIENCE_S) 
     return found
 
 
-async def until(check: Callable[[], T], what: str, within_s: float = PATIENCE_S) -> T:
+async def until[T](check: Callable[[], T], what: str, within_s: float = PATIENCE_S) -> T:
     """`eventually` for trio."""
     limit = seconds() + within_s
     while not (found := check()):

@@ -92,7 +92,7 @@ class LoopbackListener:
             return False
         try:
             self._arrivals.send_nowait((stream, stay))
-        except (trio.WouldBlock, trio.BrokenResourceError):
+        except trio.WouldBlock, trio.BrokenResourceError:
             self.leave(stream, stay)
             return False
         return True

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterable, Sequence
-from typing import Generic, TypeVar
 
 from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.keys import PublicKey, SigningKey
@@ -27,11 +26,9 @@ from hive.trust.revocation import ROTATED, make_revocation
 from hive.wire.ids import Digest, FederationId, Inception, RecordId
 from hive.wire.schema import Record
 
-T = TypeVar("T", bound=Record)
-
 
 @dataclass(frozen=True, slots=True)
-class Rotation(Generic[T]):
+class Rotation[T: Record]:
     """The new generation and the seal of the old one."""
 
     record: Signed[T]

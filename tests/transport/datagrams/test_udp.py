@@ -27,7 +27,7 @@ def udp4() -> tuple[DatagramCarrier, DatagramCarrier]:
 def udp6() -> tuple[DatagramCarrier, DatagramCarrier]:
     try:
         return UdpCarrier(("::1", 0)), UdpCarrier(("::1", 0))
-    except (TransportError, OSError):
+    except TransportError, OSError:
         pytest.skip("no IPv6 here")
 
 

@@ -136,7 +136,7 @@ def leaf_key_untrusted(untrusted_der: bytes) -> PublicKey:
     """The public key inside a leaf; raises `MalformedFrame`."""
     try:
         return _from_library(_certificate_untrusted(untrusted_der).public_key())
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise MalformedFrame("the certificate's key has an unknown algorithm") from None
 
 

@@ -56,7 +56,7 @@ def _send_batch(
     """No ids if the batch was refused whole. A single call finds out which edit is at fault."""
     try:
         return list(client.call(_BATCH_VERBS[verb], items=items, agent=agent)["ids"])
-    except (ConfigError, DeltaTooLarge, NotFound, NotPermitted):
+    except ConfigError, DeltaTooLarge, NotFound, NotPermitted:
         return []
     except Refused as error:
         if error.ids or error.reason in (*OUTAGE_REASONS, APPROVAL_REQUIRED.code):

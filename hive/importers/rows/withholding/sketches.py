@@ -19,15 +19,13 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from functools import cached_property, wraps
 from itertools import chain, islice
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from hive.importers.formats.records import field_of
 from hive.importers.passages import canonical, nearest_heading
 from hive.importers.rows.identities import DEFAULT_KEYS, column_name, digest_of, id_digests
 from hive.importers.rows.planning import NO_MARK, Action, Event, Record, Row, State, key_part
 from hive.importers.rows.withholding.spellings import later_forms
-
-T = TypeVar("T")
 
 CELLS: Final = "c"
 PARAGRAPH: Final = "p"
@@ -151,7 +149,7 @@ def _queries(row: Row) -> Iterator[Sketch]:
         yield Sketch.parse(_keyed_sketch(row))
 
 
-class _Index(Generic[T]):
+class _Index[T]:
     def __init__(self, sketches: Iterable[tuple[str, T]], *, is_exact: bool = False) -> None:
         """If it `is_exact`, paragraphs are alike only if all their main parts are equal."""
         self._is_exact = is_exact

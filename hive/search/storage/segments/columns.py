@@ -14,7 +14,7 @@ import threading
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from itertools import accumulate, pairwise
-from typing import Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
@@ -231,6 +231,7 @@ class SegmentedColumns(BaseColumns):
         for offset, block in zip(self.offsets, self.blocks, strict=True):
             live = self._live[offset : offset + block.count]
             owners = self._owners[offset : offset + block.count]
+            weights: dict[int, NDArray[Any]]
             if not isinstance(block, Segment):
                 weights = {0: live, 1: live * block.lengths, 2: live * self._tail_fields_bytes}
             elif block.file is None:

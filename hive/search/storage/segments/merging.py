@@ -43,7 +43,9 @@ class Rewrite:
         if len(self.old) == 1 and self.kept[0].all() and not _stale(self.old[0], self._live[0]):
             built = self.old[0]
         elif any(kept.any() for kept in self.kept):
-            built = Segment.of(list(map(Segment.source, self.old, self._live, self.kept)))
+            built = Segment.of(
+                list(map(Segment.source, self.old, self._live, self.kept, strict=False))
+            )
         else:
             return
         self.new = built.written(path) if path else built

@@ -169,7 +169,8 @@ def renumbered(
     new = [numbers.setdefault(org, len(numbers)) for org in orgs]
     if new == list(range(len(new))):
         return owners.astype(np.uint16, copy=False)
-    return np.array(new, dtype=np.uint16).take(owners)
+    renumbered: NDArray[np.uint16] = np.array(new, dtype=np.uint16).take(owners)
+    return renumbered
 
 
 def _erased(contents: ContentArrays, live: Mask) -> ContentArrays:
