@@ -15,6 +15,16 @@ FOLDER_HINT: Final = (
     f"`embedder_model` must name a folder with {TOKENIZER} and model.onnx, "
     f"or for a BERT model config.json and {WEIGHTS}"
 )
+HUB_TIMEOUT_MAX_S: Final = 86_400
+"""Users of a mirror may set `HF_HUB_ETAG_TIMEOUT` to years. httpcore2 2.19 fails above 24 days."""
+
+
+def download(repository: str, name: str, revision: str) -> Path:
+    """Fetches one file into the hub client's cache, unless it is there."""
+    from huggingface_hub import constants, hf_hub_download
+
+    constants.HF_HUB_ETAG_TIMEOUT = min(constants.HF_HUB_ETAG_TIMEOUT, HUB_TIMEOUT_MAX_S)
+    return Path(hf_hub_download(repository, name, revision=revision))
 
 
 def weights_in(folder: Path) -> Path:
@@ -60,11 +70,9 @@ class Model:
 
     def _download(self) -> Path:
         """A pinned revision that is in the hub client's cache needs no network."""
-        from huggingface_hub import hf_hub_download
-
         try:
-            hf_hub_download(self.repository, TOKENIZER, revision=self.revision)
-            return Path(hf_hub_download(self.repository, WEIGHTS, revision=self.revision)).parent
+            download(self.repository, TOKENIZER, self.revision)
+            return download(self.repository, WEIGHTS, self.revision).parent
         except Exception as error:  # the client lets its HTTP libraries' own errors through
             message = f"cannot download {self.repository}: {error}"
             raise ConfigError(message, hint=self.hint) from error

@@ -1,5 +1,3 @@
-from pathlib import Path
-
 import pytest
 
 from hive.errors import ConfigError
@@ -8,6 +6,7 @@ from hive.node.home import Home, initialise
 from hive.node.runtime.followers import vectoriser
 from hive.search.backend import Query
 from hive.search.embedders.folder import FolderModel
+from hive.search.embedders.hub import download
 from tests.support.node.node_world import REGIONS, bytes_under, found, living, run, settled, until
 from tests.support.search.embeddings_server import KEY, shifted_wordllama
 
@@ -176,9 +175,9 @@ def test_a_setting_that_the_embedder_would_ignore_is_refused(name):
 @pytest.mark.slow
 @pytest.mark.release
 def test_a_transformer_works_from_a_folder_and_behind_an_endpoint(home, server):
-    hub = pytest.importorskip("huggingface_hub")
+    pytest.importorskip("huggingface_hub")
     for name in ("config.json", "tokenizer.json", "model.safetensors"):
-        folder = Path(hub.hf_hub_download("intfloat/e5-small-v2", name)).parent
+        folder = download("intfloat/e5-small-v2", name, "main").parent
     server.model = FolderModel(folder).encode
     prefixes = {"embedder_query_prefix": "query: ", "embedder_text_prefix": "passage: "}
 
