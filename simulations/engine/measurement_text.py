@@ -20,8 +20,8 @@ Row = tuple[str, str]
 
 def shape_text(shape: Mapping[str, int]) -> str:
     """The size of a federation, from an outcome's `shape`."""
-    names = ("nodes", "organisations", "regions", "clusters", "voters")
-    sizes = ((shape[name], name) for name in names if shape.get(name))
+    names = ("nodes", "organisations", "regions", "clusters", "voters", "root_holders")
+    sizes = ((shape[name], name.replace("_", " ")) for name in names if shape.get(name))
     return ", ".join(f"{size:,} {name[:-1] if size == 1 else name}" for size, name in sizes)
 
 

@@ -31,8 +31,8 @@ FAULTS: Final = (
 _FAULTS_OF_WHOLE_CELLS: Final = ("region cut", "region outage", "loss", "bursts", "reordering")
 """The faults that treat all nodes of a cell alike."""
 WHOLE_RUN_HINT: Final = (
-    "select a whole region instead, or run every node: set world.whole_cells to 0, with fewer "
-    "nodes if necessary"
+    "select a whole region instead, or run every node, with fewer if necessary: change "
+    "world.whole_cells to 0. If the file sets it, edit the file"
 )
 
 

@@ -157,6 +157,7 @@ def shape_of(scenario: Scenario) -> dict[str, int]:
         "regions": len(world.regions),
         "clusters": world.clusters,
         "voters": scenario.governance.voters,
+        "root_holders": min(world.root_holders, len(world.orgs)),
     }
 
 

@@ -32,7 +32,7 @@ from .capacity import require_room
 from .estimates import ESTIMATED_COUNT_MAX, Estimate, estimate_of
 from .scenario import Scenario, digest_of, load, with_settings
 from .shapes import histograms, with_drawn_shape
-from .trial import Case, Outcome, case_of, run, standing
+from .trial import Case, Outcome, case_of, require_runnable_cells, run, standing
 
 Settings = tuple[tuple[str, str], ...]
 Row = dict[str, Any]
@@ -134,6 +134,8 @@ def require_runnable(tasks: Sequence[Task], worker_count: int) -> None:
 
 def estimate_of_tasks(tasks: Sequence[Task], worker_count: int) -> Estimate:
     """Each seed may draw another shape, so it estimates a sample and scales that up."""
+    for task in {task.world: task for task in tasks}.values():
+        require_runnable_cells(task.scenario, task.seed, ())
     step = len(tasks) // ESTIMATED_COUNT_MAX + 1
     sample = [with_drawn_shape(task.scenario, task.seed.to_bytes(8)) for task in tasks[::step]]
     estimate = estimate_of(sample, worker_count)

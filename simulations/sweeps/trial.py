@@ -174,7 +174,7 @@ def parse_case(text: str) -> Case:
             raise ConfigError(f"line {line}: {data['seed']!r} is not a valid seed", hint=_SEED_HINT)
         scenario = _with_table(scenario, data, text)
         faults = _each(text, data, "faults", fault_data.parse, scenario)
-        _require_runnable_cells(scenario, data["seed"], faults)
+        require_runnable_cells(scenario, data["seed"], faults)
         return Case(
             scenario=scenario,
             seed=data["seed"],
@@ -265,7 +265,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     planted += region_loss(scenario.agents, scope, seed)
     planted += planned_faults(key, scenario.events, scope, world.orgs)
     faults = (*draw_faults(key, scenario.chances_ppm, scope), *planted)
-    _require_runnable_cells(scenario, seed, faults)
+    require_runnable_cells(scenario, seed, faults)
     deeds = draw_user_actions(
         key,
         scenario.users,
@@ -281,7 +281,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     return Case(scenario=scenario, seed=seed, faults=faults, deeds=deeds)
 
 
-def _require_runnable_cells(scenario: Scenario, seed: int, faults: Sequence[Fault]) -> None:
+def require_runnable_cells(scenario: Scenario, seed: int, faults: Sequence[Fault]) -> None:
     """Raises `ConfigError` if a fleet's cell is too large, or a fault needs an absent node."""
     world = scenario.world
     if world.level != "fleet":

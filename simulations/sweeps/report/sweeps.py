@@ -41,7 +41,7 @@ def sweeps(results: Results) -> Section:
         title="Sweeps",
         about="Results for each scenario and combination of settings. Delivery is the time until "
         "the last holder has a write. Convergence is timed from the end of the faults. Traffic is "
-        "the total of all nodes; signed and verified count signatures.",
+        "the total of the nodes that were run; signed and verified count signatures.",
         command=SWEEP_COMMAND,
         used=[row for group in groups for row in group.rows],
         headline=" ".join(findings),

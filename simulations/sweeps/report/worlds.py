@@ -133,8 +133,8 @@ def traffic(results: Results) -> Section:
         tables.append(Table([name, *(f"to {region}" for region in regions)], texts))
     return Section(
         title="Traffic between regions",
-        about="Bytes per virtual second sent by full peers, including headers and encryption "
-        "overhead, averaged over the runs.",
+        about="Bytes per virtual second sent by the peers that were run, including headers and "
+        "encryption overhead, averaged over the runs.",
         command=f"{MEASURE} partition --seeds 0:3 --to DIR",
         used=[row for rows in groups.values() for row in rows],
         headline=f"Up to {number(peak)} bytes per second within or between regions.",

@@ -79,6 +79,19 @@ def test_an_estimate_runs_and_writes_nothing(words, outage):
     assert not Path("out").exists()
 
 
+@pytest.mark.parametrize("command", ["run", "sweep"])
+def test_an_estimate_refuses_a_cell_that_no_machine_can_run(command):
+    done = simulate(command, "worldwide", "--set", "nodes=9000", "--estimate")
+    assert done.exit_code
+    assert "hive allows 512" in done.stderr
+
+
+@pytest.mark.integration
+def test_a_run_says_how_many_organisations_hold_a_root_key():
+    done = simulate("run", "two-orgs", "--set", "root_holders=3", "--set", "inject_s=1")
+    assert "2 root holders" in done.stdout.splitlines()[0]
+
+
 @pytest.mark.integration
 def test_a_fleet_is_the_run_that_it_prints(outage):
     small = ("--peers", 4, "--cell", 2, "--seconds", 2, "--set", "warm_s=5")
