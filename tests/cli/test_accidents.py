@@ -24,6 +24,10 @@ int stat64(const char *path, struct stat64 *status) {
     if (!result && S_ISREG(status->st_mode)) status->st_dev += 1;
     return result;
 }
+/* A Python that was built against an older glibc calls this instead. */
+int __xstat64(int version, const char *path, struct stat64 *status) {
+    return stat64(path, status);
+}
 """
 
 

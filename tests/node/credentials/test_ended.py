@@ -115,7 +115,7 @@ def test_the_import_history_of_sources_that_are_gone_does_not_stay_in_memory(cli
         for index in (x for x in gc.get_objects() if isinstance(x, ImportIndex) and x._db):
             for _ in range(201):
                 index._db.cursor()
-        sys._clear_type_cache()  # it keeps the names of looked-up methods
+        sys._clear_internal_caches()  # it keeps the names of looked-up methods
         gc.collect()
         history_code = tracemalloc.Filter(True, "*/hive/*import*", all_frames=False)
         return sum(x.size for x in tracemalloc.take_snapshot().filter_traces([history_code]).traces)
