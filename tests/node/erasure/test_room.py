@@ -9,6 +9,7 @@ import pytest
 
 from hive import connect, initialise
 from hive.graph.storage.index import FILE_NAME
+from hive.memory.deltas.delta import BATCH_COUNT_MAX
 from hive.node.home import Home
 from hive.node.identity.records import compact
 from hive.wire.randomness import Stream
@@ -22,6 +23,8 @@ CALL_BYTES = 350
 TARGET_BYTES = 20
 ROUNDING_BYTES = 6 * 4_096
 """Each table that changes ends in a partly filled page."""
+BATCH_ROUNDING_BYTES = 4_096 // 2
+"""A full batch is one value in whole pages, so it frees nothing until it needs a page less."""
 
 
 def texts(count, word_count):
@@ -117,6 +120,10 @@ def test_a_store_grows_only_by_what_its_forgets_exceed_their_texts(
     with connect(path) as client:
         for group in in_groups(items, written_together):
             live |= zip(client.remember_many(group), (item["text"] for item in group), strict=True)
+    full_batch_count = sum(
+        len(group) // BATCH_COUNT_MAX for group in in_groups(items, written_together)
+    )
+    rounding_bytes = ROUNDING_BYTES + BATCH_ROUNDING_BYTES * full_batch_count
     for percent in (3, 10 + seeded.below(80), 100):
         before = requested_compaction_bytes(path)
         ids = seeded.sample(list(live), percent * len(live) // 100)
@@ -125,7 +132,7 @@ def test_a_store_grows_only_by_what_its_forgets_exceed_their_texts(
             for targets in calls:
                 client.forget(targets)
         freed = sum(len(live.pop(id)) - TARGET_BYTES for id in ids)
-        allowed = max(0, CALL_BYTES * len(calls) + ROUNDING_BYTES - freed)
+        allowed = max(0, CALL_BYTES * len(calls) + rounding_bytes - freed)
         assert requested_compaction_bytes(path) - before <= allowed
         with connect(path) as client:
             assert {memory["id"]: memory["text"] for memory in client.memories()} == live
