@@ -4,6 +4,7 @@ Each seed of the scenario `life-cycle` checks the same after the features that n
 """
 
 import json
+import shutil
 from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
@@ -81,6 +82,7 @@ def test_everything_in_a_used_restored_and_moved_home_is_declared(company, tmp_p
     (lifted := tmp_path / "lifted.toml").write_text('namespace = "home/jobs"\n')
     laptop.ask("confirm-revocations", "--yes")
     laptop.ask("policy", "propose", str(lifted), "--approve")  # a writer could not move its rules
+    shutil.rmtree(home / "store.before-1")  # a move refuses while the restore's copy remains
     (home / "mine.txt").write_text("the user's")
     moved = laptop.type(*invited(company)[0], "--yes")
     assert moved.exit_code == 0, moved.stderr

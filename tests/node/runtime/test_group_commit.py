@@ -2,6 +2,7 @@ from functools import partial
 from unittest.mock import Mock
 
 import pytest
+import trio.testing
 
 from hive.node.runtime import group_commit
 from hive.node.runtime.group_commit import GROUP_SIZE_MAX, HOLD_US_MAX, GroupCommit
@@ -52,9 +53,16 @@ def test_a_bulk_write_shares_commits_and_later_calls_read_few_rows(in_world, mon
             await call("status")
             await call("list", count=20)
         assert (store.lines.call_count, len(rows) <= 100) == (0, True)
-        await call("remember", text="another note", once=True)
         with counting_rows() as rows:
-            await call("remember", text="a third note", once=True)
+            await call("remember", text="another note", once=True)
+        assert len(rows) <= 20
+        # The second such write starts to hash the log in the background. Later ones use the hashes.
+        await call("remember", text="a third note", once=True)
+        await trio.testing.wait_all_tasks_blocked()
+        monkeypatch.setattr(store, "sequences_with", Mock(wraps=store.sequences_with))
+        with counting_rows() as rows:
+            await call("remember", text="a fourth note", once=True)
+        assert store.sequences_with.call_count == 0
         assert len(rows) <= 20
 
     in_world(scenario, names=("acme-1",))

@@ -12,7 +12,7 @@ import pytest
 
 from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
 from hive.memory.queries.where import compile_where, flatten
-from hive.node.facades.rendering import Renderer
+from hive.node.presentation import views
 from hive.search import selection
 from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.embedders.static import StaticEmbedder
@@ -473,13 +473,16 @@ def test_a_change_frees_the_sketch_and_its_segments_without_the_garbage_collecto
         gc.enable()
 
 
-def test_context_renders_only_what_it_chooses(in_world, texts):
+def test_context_renders_only_its_candidates_and_shares_their_provenance(in_world, texts):
+    """It reads the candidates twice: to leave out the disputed ones, and for the result."""
+
     @in_world
     async def _(world):
         items = [{"text": text, "title": "Note" * (len(text) % 2)} for text in texts[:60]]
         await world.call("acme-1", "remember_many", items=items, namespace="acme/notes")
-        with counted(Renderer, "hit") as rendered:
+        with counted(views, "content_view") as rendered, counted(views, "provenance") as traced:
             chosen = (await world.call("acme-1", "context", prompt=texts[7]))["memories"]
         hits = (await world.call("acme-1", "recall", text=texts[7], count=30))["hits"]
-        assert 0 < rendered.call_count == len(chosen) < len(hits)
+        assert 0 < len(chosen) < len(hits) <= rendered.call_count <= 2 * len(hits)
+        assert traced.call_count <= 2
         assert chosen[0] in hits
