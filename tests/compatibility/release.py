@@ -1,5 +1,6 @@
 """Runs a release, taken from git history, beside the working tree."""
 
+import hashlib
 import io
 import json
 import lzma
@@ -14,9 +15,11 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import cache
 from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 
 from hive.node.home import Home
+from hive.search.embedders.static import VOCABULARY_FILE, WEIGHTS_FILE
 from hive.testbed.loopback import free_addresses
 from hive.transport.tls.contexts import TlsContexts
 from tests.support.forking import forking_hive
@@ -58,6 +61,7 @@ INTERFACES = Path(__file__).parent / "interfaces"
 _REAL_TIME_NS = time.time_ns  # noqa: TID251 (the clock that is shifted)
 _MAKE_CONTEXT = TlsContexts._make
 _X509_V_FLAG_NO_CHECK_TIME = 0x200000
+_PINNED_VOCABULARY_SHA256 = "93248f2a9ec36c7b35f700a033d5f36228aae48db61aee31007fa49062cdeb68"
 
 
 @dataclass(frozen=True)
@@ -174,9 +178,27 @@ def check_out(folder, commit):
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     for package in ("cli", "simulations"):
         (folder / package).rename(folder / "hive" / package)
+    if commit not in since(PROTOCOL_8):
+        _add_pinned_wordllama(folder / "wordllama")
     build = Build(folder)
     assert build.python("-c", "import hive.cli; print(hive.cli.__file__)").startswith(str(folder))
     return build
+
+
+def _add_pinned_wordllama(package):
+    """Makes the data files of wordllama 0.4.0.post1 from those of the installed version.
+
+    The oldest releases accept no others: their nodes exit when they first index a text. The only
+    difference is a newline at the end of the vocabulary.
+    """
+    installed = Path(find_spec("wordllama").origin).parent
+    for name in (WEIGHTS_FILE, VOCABULARY_FILE):
+        (package / name).parent.mkdir(parents=True)
+    (package / "__init__.py").touch()
+    (package / WEIGHTS_FILE).symlink_to(installed / WEIGHTS_FILE)
+    vocabulary = (installed / VOCABULARY_FILE).read_bytes() + b"\n"
+    assert hashlib.sha256(vocabulary).hexdigest() == _PINNED_VOCABULARY_SHA256
+    (package / VOCABULARY_FILE).write_bytes(vocabulary)
 
 
 @dataclass
