@@ -253,6 +253,13 @@ class KeyOrder(StoreFollower):
 
     async def learn(self, table: KeyTable) -> None:
         """Resolves a table, and records what it says about the stored versions."""
+        await self._learn_once(table)
+        # The expiry of a failed write hides the value until that write is known to be uncommitted,
+        # which this node may have learned only now.
+        if any(value.has_expired_successor for value in table.values.values()):
+            await self._learn_once(table)
+
+    async def _learn_once(self, table: KeyTable) -> None:
         period, states = table.period, self._states()
         earlier = [x for x in states if x.period and x.period.end_epoch <= table.ordering.epoch]
         await table.resolve(lambda id: any(id in each.uncommitted for each in earlier))

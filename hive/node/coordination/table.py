@@ -57,6 +57,8 @@ class Value(NamedTuple):
     """It is inherited, and would differ after an erasure, or on a node that knows less."""
     is_recovered: bool = False
     """The table that named the value is lost, so this is only the latest stored version."""
+    has_expired_successor: bool = False
+    """A later version's expiry hides it. That is wrong if the later one was never committed."""
 
 
 class KeyTable:
@@ -228,7 +230,14 @@ class KeyTable:
         if not (held and is_readable and held.delta.header.namespace == self.namespace):
             held = None
         is_recovered = bool(held and not entry.revision and not self._rank(held.delta.header))
-        return Value(entry, id, held, is_contested=is_contested, is_recovered=is_recovered)
+        return Value(
+            entry,
+            id,
+            held,
+            is_contested=is_contested,
+            is_recovered=is_recovered,
+            has_expired_successor=bool(id and node.retention.has_ended_with_later_version(id)),
+        )
 
     def latest_versions(self, key: str) -> list[Version]:
         """The versions that nothing replaces, of the organisations that share this key."""

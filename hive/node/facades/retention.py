@@ -35,6 +35,10 @@ class Retention:
         """True if the delta's own expiry or its namespace's retention period has passed."""
         return self._expiry.is_hidden(header, clocks.read())
 
+    def has_ended_with_later_version(self, id: DeltaId) -> bool:
+        """True if a later version's expiry ended this one, as of the last read of the graph."""
+        return self._core.hidden.has_expired(id, clocks.read())
+
     def may_erase(self, header: Header) -> bool:
         """Like `has_ended`, but by the confirmed time. Use it for what cannot be undone."""
         return self._expiry.has_ended(header) or has_expired(header, self.confirmed_ms())

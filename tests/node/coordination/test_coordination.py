@@ -3,6 +3,7 @@
 import json
 from contextlib import contextmanager
 from functools import partial
+from unittest.mock import AsyncMock
 
 import pytest
 import trio
@@ -22,8 +23,10 @@ from hive.importers.exporting import export_lines
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import SALT_BYTES, Kind
+from hive.node.coordination.key_order import KeyOrder
 from hive.node.runtime.queries.aggregator import has_opendp
 from hive.protocol.commands import Author
+from hive.protocol.erasure.deadlines import Deadlines
 from simulations.nodes import homes
 from simulations.nodes.coordination.templates import NAMESPACE, coordinate
 from tests.node.test_own_authority import configure
@@ -140,6 +143,24 @@ def test_an_uncommitted_version_changes_no_read_even_when_it_expires(
         await world.settle()
         await world.advance(10)
         assert [await reads(node) for node in ("acme-1", "acme-2")] == [before] * 2
+
+
+@pytest.mark.parametrize("namespace", [JOBS, NAMESPACE])
+def test_a_read_that_is_first_to_check_an_expired_uncommitted_version_finds_the_value(
+    run, never_committed, monkeypatch, namespace
+):
+    @run
+    async def _(world):
+        put = partial(world.call, "acme-1", "remember", namespace=namespace, key="k")
+        await put(text="old")
+        await world.settle()
+        with monkeypatch.context() as patch:
+            patch.setattr(KeyOrder, "_background_pass", AsyncMock())
+            patch.setattr(Deadlines, "_expired_among", lambda *_: [])  # nor is it erased yet
+            with never_committed():
+                await put(text="failed", ttl_s=20)
+            await world.advance(25)
+            assert await value(world, "acme-2", namespace) == "old"
 
 
 def test_a_write_builds_on_the_committed_version_and_a_forget_erases_both(run, never_committed):
