@@ -19,6 +19,7 @@ from hive.protocol.directory import Directories
 from hive.protocol.discovery.events import ContactDied, ContactUnreachable, ContactVerified
 from hive.protocol.machine import Token, earliest
 from hive.protocol.membership.events import Joined, Retired
+from hive.protocol.membership.messages import Standing
 from hive.protocol.membership_service import MembershipService
 from hive.protocol.peer_records import SignedRecord
 from hive.protocol.settings.connections import HandshakeConfig
@@ -50,6 +51,9 @@ class Neighbours(Component):
         self._membership, self._directories = membership, directories
         stream = Stream(seed, "neighbours", self.core.own.peer)
         self.bootstrap = Bootstrap(handshakes, config, stream)
+        self._rejoin_wait_us = config.redial_interval_us
+        self._rejoin_by: dict[PeerId, MonotonicUs] = {}
+        """The contacts that were reached after they left the cell, and when each must be back."""
 
     def asked(self, request: ev.RequestId, command: Command, now: Now) -> Effects:
         if isinstance(command, Join):
@@ -65,10 +69,13 @@ class Neighbours(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        return earliest(self.handshakes.deadline, self.bootstrap.deadline)
+        rejoins = self._rejoin_by.values()
+        return earliest(self.handshakes.deadline, self.bootstrap.deadline, *rejoins)
 
     def ticked(self, now: Now) -> Effects:
+        died = self._check_rejoins(now)
         effects, unreachable, ended = self.handshakes.ticked(now)
+        effects += died
         for peer in unreachable:
             effects += self._directories.tell(ContactUnreachable(peer), now)
         for known in ended:
@@ -80,6 +87,24 @@ class Neighbours(Component):
             effects += self.retire(known.peer, now)
         if self.bootstrap.is_due(now):
             effects += self._bootstrap(now)
+        return effects
+
+    def _has_left(self, peer: PeerId) -> bool:
+        member = self._membership.hierarchy.cell.view.get(peer)
+        return member is not None and member.standing == Standing.LEFT
+
+    def _check_rejoins(self, now: Now) -> Effects:
+        """Marks a contact as dead again if it answered a greeting but did not rejoin the cell.
+
+        A node still answers while it shuts down. Membership does not probe a member that has left,
+        so the contact would count as alive for good, and its address would not be greeted again.
+        """
+        effects: Effects = []
+        for peer in [peer for peer, at in self._rejoin_by.items() if at <= now.monotonic_us]:
+            del self._rejoin_by[peer]
+            if self._has_left(peer):
+                self.handshakes.mark_dead(peer)
+                effects += self._directories.tell(ContactDied(peer), now)
         return effects
 
     def _bootstrap(self, now: Now) -> Effects:
@@ -131,6 +156,9 @@ class Neighbours(Component):
         self.bootstrap.reached(event.peer)
         effects += self.handshakes.test_link(event.peer)
         effects += self._membership.tell(Joined(self.handshakes.member_of(known)), now)
+        if self._has_left(event.peer):
+            wait_us = self._rejoin_wait_us * self.core.timeout_clock.stretch
+            self._rejoin_by[event.peer] = MonotonicUs(now.monotonic_us + wait_us)
         if known.record is not None:
             effects += self.complete(known, now)
         return effects

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from hive.protocol import events as ev
-from hive.protocol.commands import Announce, Join
+from hive.protocol.commands import Announce, Join, Leave
 from hive.protocol.peer_records import Address, PeerRecord
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import NodeRecord
@@ -54,6 +54,23 @@ def test_a_restarted_node_is_greeted_by_a_contact_of_another_cell_that_it_missed
     world.run(15)
     assert id_of(again) in other.peer.core.connected
     assert knows(again, other)
+
+
+def test_a_peer_that_answered_a_greeting_while_it_left_is_greeted_again() -> None:
+    """A node that is restored from a backup has a new id at the old address, and no contacts."""
+    world = Counted(found("acme", "bell"))
+    one, other = (world.add(org, f"{org}-1", "eu") for org in ("acme", "bell"))
+    world.join_all(one, other)
+    world.run(20)
+    contact = one.peer.handshakes.known.get(id_of(other))
+    world.ask(other, Leave())
+    world.run_until(lambda: contact.is_dead, 5)
+    world.run_until(lambda: not contact.is_dead, 5)
+    world.stop(other)
+    world.greetings.clear()
+    world.run(10)
+    assert contact.is_dead
+    assert (id_of(one), other.endpoint) in world.greetings
 
 
 def test_a_located_peer_is_greeted_at_more_than_its_first_address() -> None:
