@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import sys
 
 import pytest
 import trio
@@ -10,6 +11,7 @@ import trio.testing
 
 from hive.transport.frames import FrameStream
 from hive.transport.stream_config import StreamConfig
+from hive.transport.tls.streams import UNSENT_BYTES_MAX
 from tests.support.transport.stream_nodes import served, tls_pair
 
 
@@ -53,6 +55,29 @@ def test_the_kernel_closes_a_stream_whose_peer_acknowledges_nothing():
             tcp = stream._stream.transport_stream
             timeout_ms = tcp.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT)
             assert timeout_ms == config.frame_deadline_us // 1_000
+            await stream.aclose()
+            nursery.cancel_scope.cancel()
+
+    trio.run(main)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="the option's number is that of Linux")
+def test_both_ends_limit_unsent_bytes_although_python_lacks_the_constant(monkeypatch):
+    for module in (socket, trio.socket):
+        monkeypatch.delattr(module, "TCP_NOTSENT_LOWAT", raising=False)
+    pair = tls_pair(StreamConfig())
+
+    def limit_of(stream):
+        return stream._stream.transport_stream.getsockopt(socket.IPPROTO_TCP, 25)
+
+    async def report_limit(stream):
+        await stream.send(b"%d" % limit_of(stream))
+
+    async def main():
+        async with trio.open_nursery() as nursery:
+            address = await served(pair.server, nursery, report_limit)
+            stream = await pair.client.dial(address, pair.server_member.inception)
+            assert limit_of(stream) == int(await stream.receive()) == UNSENT_BYTES_MAX
             await stream.aclose()
             nursery.cancel_scope.cancel()
 

@@ -20,9 +20,10 @@ import os
 import resource
 import socket
 import ssl
+import sys
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from enum import StrEnum
 from typing import Final
@@ -48,6 +49,10 @@ from hive.wire.version import UPGRADE_HINT
 
 SUBNET_COUNT_MAX: Final = 4_096
 """Subnets whose handshakes are counted, about 100 bytes each."""
+UNSENT_BYTES_MAX: Final = 16_384
+"""A socket takes no more data while the kernel holds this much that it has not yet sent."""
+_TCP_NOTSENT_LOWAT: Final = 0x201 if sys.platform == "darwin" else 25
+"""A Python that was built with old headers, such as conda-forge's, lacks this constant."""
 _ACCEPTED = b""
 
 
@@ -277,6 +282,7 @@ class TlsStreams:
         self, transport: trio.SocketStream, context: ssl.SSLContext, *, is_server: bool
     ) -> TlsSession:
         self._set_ack_timeout(transport)
+        _limit_unsent_bytes(transport)
         tls = TlsSession(transport, context, is_server=is_server)
         with trio.fail_after(seconds(self._config.handshake_deadline_us)):
             await tls.do_handshake()
@@ -318,6 +324,16 @@ class TlsStreams:
         if known is None or not verify_leaf(der, known.record, known.issuer_key):
             raise TransportError("no verified node record matches the certificate")
         return interned(StreamPeer(name.inception, name.org, name.node_record_id))
+
+
+def _limit_unsent_bytes(transport: trio.SocketStream) -> None:
+    """Keeps a backlog in the link's outbox, where claims and votes can overtake it.
+
+    The kernel would otherwise queue seconds of bulk data for a slow line. trio sets the same
+    option, but only if Python has the constant.
+    """
+    with suppress(OSError):  # streams work without it, and some sandboxes' kernels refuse it
+        transport.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX)
 
 
 @asynccontextmanager
