@@ -14,6 +14,7 @@ from typing import Final
 VERSION: Final = "0.14.0"
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 _M_ARENA_MAX: Final = -8
+_MFD_CLOEXEC: Final = 1
 _AT_FDCWD: Final = -100
 _STATX_BTIME: Final = 0x800
 _STATX: Final = struct.Struct("=I76xqI164x")
@@ -56,6 +57,23 @@ def fsync(descriptor: int) -> None:
             if error.errno not in _UNSUPPORTED:  # network file systems offer only fsync
                 raise
     os.fsync(descriptor)
+
+
+def open_memory_file(name: str) -> int | None:
+    """The descriptor of a new file that exists only in memory, or None if the system has none.
+
+    A Python that was built with old headers, such as conda-forge's, lacks `os.memfd_create`.
+    """
+    import ctypes
+
+    create = getattr(ctypes.CDLL(None, use_errno=True), "memfd_create", None)
+    if create is None:
+        return None
+    descriptor: int = create(name.encode(), _MFD_CLOEXEC)
+    if descriptor < 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+    return descriptor
 
 
 def share_one_heap() -> None:

@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from typing import Final, TypeAlias
 
 from hive.errors import ConfigError, TransportError
+from hive.system import open_memory_file
 from hive.wire.version import OWN, Versions
 
 ALPN_PREFIX: Final = "hive/"
@@ -115,8 +116,7 @@ def alpn_of(versions: Versions) -> tuple[str, ...]:
 @contextmanager
 def _as_file(secret: bytes) -> Iterator[str]:
     """A path that the ssl module can read: in memory on Linux, else a file only we may read."""
-    if hasattr(os, "memfd_create"):
-        descriptor = os.memfd_create("hive-leaf", os.MFD_CLOEXEC)
+    if (descriptor := open_memory_file("hive-leaf")) is not None:
         try:
             os.write(descriptor, secret)
             yield f"/proc/self/fd/{descriptor}"
