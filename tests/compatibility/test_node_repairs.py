@@ -123,17 +123,17 @@ def test_the_data_of_a_retired_region_returns_and_backups_name_it(site):
 
     site.install()
     assert site.run("repair --from old/store")["not_admitted"] == 1
-    site.add_writer("new", "--region eu-west", residency=residency)
-    site.run("repair --from old/store", "new")
-    site.run("cut-off restore --all", "new")
-    site.run(f"update {id} 'Emil lives in Wels'", "new")
-    assert site.texts("new") == ["Emil lives in Wels"]
+    site.add_writer("next", "--region eu-west", residency=residency)
+    site.run("repair --from old/store", "next")
+    site.run("cut-off restore --all", "next")
+    site.run(f"update {id} 'Emil lives in Wels'", "next")
+    assert site.texts("next") == ["Emil lives in Wels"]
     assert site.texts("ann") == []
 
     backup = site.run("backup monday")
     assert "home/eu" in str(backup["lacks"])
-    assert "`hive backup` on new" in str(backup["warnings"])
-    assert not site.run("backup monday-eu", "new")["lacks"]["namespaces"]
+    assert "`hive backup` on next" in str(backup["warnings"])
+    assert not site.run("backup monday-eu", "next")["lacks"]["namespaces"]
 
 
 @from_0_8
