@@ -31,7 +31,7 @@ import trio
 
 from hive.api.service import Api
 from hive.client.client import Client, connect
-from hive.errors import HiveError
+from hive.errors import HiveError, StateError
 from hive.node import clocks, config
 from hive.node.home import Home
 from hive.node.node import Node, running
@@ -68,9 +68,8 @@ from hive.protocol.limits.rate_limits import BudgetConfig, Budgets
 home = Home(pathlib.Path(sys.argv[1]))
 def ready(node):
     rates = {"requests_per_second": 10**6, "verifications_per_second": 10**8}
-    patient = Budgets(BudgetConfig(health_permille_min=1_000, **rates))
-    patient.home_of = node.peer.core.budgets.home_of
-    node.peer.core.budgets = node.peer.view.budgets = patient
+    core, config = node.peer.core, BudgetConfig(health_permille_min=1_000, **rates)
+    core.budgets = node.peer.view.budgets = Budgets(config, core.own.peer, core.budgets.home_of)
     print("ready", flush=True)
 async def main():
     await up(home, home.settings(), None, control=control.serve, ready=ready)
@@ -152,7 +151,8 @@ def measure(
             )
         try:
             assert process.stdout is not None
-            process.stdout.readline()
+            if not process.stdout.readline():
+                raise StateError(f"the node did not start: {errors.read_text(encoding='utf-8')}")
             with connect(victim.path) as client:
                 plan = _Plan(datagrams_count, frames_count, seed)
                 return trio.run(_attack, attacker, _Victim(victim, process, client, errors), plan)
