@@ -86,6 +86,8 @@ class Oracle:
         self.expired = set()
         self.edited = {}
         """The original of each text that was written in hive."""
+        self.admissions = {}
+        """By id, the `admission` of each memory that `--again` stored."""
 
     def current(self):
         texts = [self.edited.get(text, text) for text in self.space.texts()]
@@ -94,6 +96,7 @@ class Oracle:
 
     def sync(self, source, path, *admitted, ends_missing=True):
         before = self.current()
+        old_ids = {memory["id"] for memory in self.space.memories()} if admitted else set()
         entries = entries_of(path)
         load = self.space.load_links if source == "links" else self.space.load
         report = load(path, None, *SYNC, *(("--again", *admitted) if admitted else ()))
@@ -110,7 +113,9 @@ class Oracle:
             assert report["imported"] + report["known"] + report["changed_in_hive"] == len(stored)
 
         allowed = contained(self.erased, [*before, *(entries[place] for place in admitted)])
-        assert contained(self.erased, after) <= allowed, "an erased text has returned"
+        unadmitted = after - self.still_admitted(source)
+        assert contained(self.erased, unadmitted) <= allowed, "an erased text has returned"
+        self.note_admissions(source, {entries[place] for place in admitted}, old_ids)
         for place, reason in withheld.items():
             assert entries[place] in self.expired if reason == "expired" else self.erased
 
@@ -126,6 +131,26 @@ class Oracle:
             stated += self.kept_for_withheld_edits(stated)
             assert not self.current() - stated, "outdated or doubled, and not reported"
         return withheld
+
+    def admission(self, source, memory):
+        """It covers one exact text in one source, and only what is erased so far."""
+        return source, memory["text"], contained(self.erased, [memory["text"]])
+
+    def note_admissions(self, source, texts, old_ids):
+        for memory in self.space.memories() if texts else ():
+            if memory["text"] in texts and memory["id"] not in old_ids:
+                self.admissions[memory["id"]] = self.admission(source, memory)
+
+    def still_admitted(self, source):
+        """An admitted entry may leave its file and return unchanged, as a version of its memory."""
+        return Counter(
+            memory["text"]
+            for memory in self.space.memories()
+            if (admission := self.admission(source, memory)) in self.admissions.values()
+            if any(
+                self.admissions.get(old["id"]) == admission for old in self.versions(memory["id"])
+            )
+        )
 
     def kept_for_withheld_edits(self, stated):
         """The memories that were admitted with an erased text, to which their file has returned."""

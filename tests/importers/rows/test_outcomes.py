@@ -78,6 +78,44 @@ def test_an_admitted_text_stays_out_of_other_files(space):
     assert space.load("b.md", "Ann is ill.\n\nOther.")["withheld"] == ["b.md:1"]
 
 
+@pytest.mark.parametrize(
+    ("change", "reason"),
+    [
+        ("none", None),
+        ("moved folder", None),
+        ("other file", Reason.WHOLE_TEXT),
+        ("other text", Reason.WHOLE_TEXT),
+        ("forgotten", Reason.ERASED),
+    ],
+)
+def test_an_admitted_entry_that_left_its_file_returns_only_as_it_was(space, change, reason):
+    gate = "The gate closes at nine.\n\n"
+    longer = f"- Cy Vogel: milk\n{GUESTS}"
+    write("d/a.md", gate + GUESTS)
+    space.load("d")
+    erase(space, "Weller")
+    write("d/a.md", gate + longer)
+    space.load("d", None, "--again", "a.md:3")
+    admitted = space.id(longer)
+    write("d/a.md", gate)
+    assert space.load("d", None, *SYNC)["removed"] == 1
+
+    folder = Path("d").rename("e") if change == "moved folder" else Path("d")
+    name = "b.md" if change == "other file" else "a.md"
+    text = longer.replace("milk", "eggs") if change == "other text" else longer
+    if change == "forgotten":
+        space.client.forget([admitted])
+    write(folder / name, gate + text)
+    report = space.load(folder, None, *SYNC)
+
+    if reason:
+        assert withheld(report) == {f"{name}:3": reason}
+        assert "Weller" not in str(space.texts())
+    else:
+        versions = space.client.history(space.id(longer))["memories"]
+        assert admitted in [version["id"] for version in versions]
+
+
 def test_a_later_period_of_an_erased_link_is_named_and_admitted_alone(space):
     space.load_links("a.csv", [erased := "Ann,works_at,Acme,2019,2020"])
     space.client.forget([space.links()[0]["id"]])
