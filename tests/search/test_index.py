@@ -88,16 +88,6 @@ def test_exact_answers_are_equal_whatever_the_order_of_arrival_and_the_storage(
     stored.close()
 
 
-def test_only_rows_makes_the_past_independent_of_later_rows() -> None:
-    projection = SearchIndex(None, EMBEDDER)
-    projection.feed(entries(1, 40))
-    before = answers(projection)
-    projection.feed(entries(41, 90))
-    past = [projection.search(topic, ["n"], 10, only_rows=range(1, 41)) for topic in TOPICS]
-    assert past == before
-    assert answers(projection) != before
-
-
 def test_large_holdings_answer_approximately_and_say_so(tmp_path: Path) -> None:
     projection = SearchIndex(tmp_path, EMBEDDER, APPROXIMATE)
     projection.feed(entries(1, 100))

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
 from functools import cached_property
 from itertools import accumulate, groupby
 from typing import Any, Final, TypeAlias
@@ -170,14 +169,6 @@ class Corpus:
         for start, end in zip(self.offsets[1:], self.offsets[2:], strict=False):
             joined[start:end] += start
         return joined
-
-    def restricted(self, row_ids: Integers) -> Corpus:
-        """The same corpus with only these rows visible."""
-        parts = [
-            replace(part, visible=part.visible & np.isin(part.columns.rows, row_ids), layout=None)
-            for part in self.parts
-        ]
-        return Corpus(parts, self._config)
 
     def locate(self, position: int) -> tuple[Part, int]:
         """The namespace and slot at a position."""
