@@ -68,10 +68,9 @@ class LinkFile:
         self.ignored_fields = self._findings.ignored_fields
         """The keys or columns seen so far that are not part of a link."""
         self.faults: list[ConfigError] = []
-        """The first of the `fault_count` faults that the last pass skipped."""
-        self.fault_count = 0
+        """The first of the faults that the last pass skipped."""
         self.left_out: list[str] = []
-        """The message of each of those faults."""
+        """The message of each fault that the last pass skipped."""
 
     def __iter__(self) -> Iterator[Fact]:
         return (fact for _, fact in self._placed_facts())
@@ -80,7 +79,6 @@ class LinkFile:
         self.faults = []
         self.left_out = []
         self._origins = {}
-        self.fault_count = 0
         count = 0
         run = 0
         for place, pairs in self._rows():
@@ -94,7 +92,6 @@ class LinkFile:
                 if run > FAULT_RUN_MAX:
                     raise (fault if count or not self.faults else self.faults[0]) from None
                 self.faults += [fault][: FAULTS_NAMED_MAX - len(self.faults)]
-                self.fault_count += 1
                 self.left_out.append(str(fault))
             else:
                 count += 1

@@ -99,11 +99,6 @@ class Topology:
         """How many clusters there are, in all regions."""
         return self._config.cluster_count
 
-    @property
-    def entity_count(self) -> int:
-        """How many entities have a place."""
-        return len(self._places)
-
     def add(self, place: Place) -> int:
         """Adds an entity at a place, and returns its number."""
         self._places.append(place)

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.events import (
-    Blamed,
     DeltasStored,
     Effect,
     InterestHeard,
@@ -109,7 +108,6 @@ class GossipWorld(EngineHarness[GossipNode]):
 
         It must stay empty.
         """
-        self.blamed_count = 0
         self.frame_bytes = 0
         self.payload_bytes = 0
         self.restricted: dict[str, tuple[str, ...]] = {}
@@ -268,8 +266,6 @@ class GossipWorld(EngineHarness[GossipNode]):
                 self._post(0, node.number, node.number, CLOSE, to)
             case Locate():
                 self._know(node.number, self._numbers[effect.peer])
-            case Blamed():
-                self.blamed_count += 1
 
     def _open(self, one: GossipNode, other: GossipNode) -> None:
         """Both ends of a link change in one event, so that no link stays half open."""
