@@ -20,7 +20,7 @@ from ..common.output import counted, quoted, table, whose
 from ..common.session import Session
 from .kg_import import import_
 from .kg_summary import overview_tables, summary_notes
-from .options import acting_agent, given, marks
+from .options import acting_agent, combined, given, marks
 from .reach import check_reach, reach_options, say_reach
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -30,16 +30,6 @@ _JSONL: Final = (".jsonl", ".ndjson")
 _WORK_LIMIT: Final = "the query reached its work limit"
 _INCOMING: Final = " `--direction both` includes incoming links."
 _NARROW: Final = "narrow it with --relation, --valid-at or --prefix"
-
-
-def _options(*options: Callable[[Any], Any]) -> Callable[[F], F]:
-    def decorate(function: F) -> F:
-        for option in reversed(options):
-            function = option(function)
-        return function
-
-    return decorate
-
 
 _prefix = click.option(
     "-p",
@@ -57,7 +47,7 @@ _follow = click.option(
     is_flag=True,
     help="Also follow other spellings of a name, and other organisations' aliases.",
 )
-_writing = _options(
+_writing = combined(
     click.option(
         "-n",
         "--namespace",
@@ -66,7 +56,7 @@ _writing = _options(
     ),
     acting_agent,
 )
-_filters = _options(
+_filters = combined(
     click.option("-r", "--relation", help="Only links with this relation."),
     click.option("--valid-at", type=TIME, help="Only links that were true then, or `now`."),
     _as_of,
@@ -99,7 +89,7 @@ def _paging(default: int) -> Callable[[F], F]:
         show_default=True,
         help="The most results to print.",
     )
-    return _options(
+    return combined(
         count, click.option("--cursor", help="Continue where an earlier command stopped.")
     )
 
@@ -205,7 +195,7 @@ def _write(session: Session, operation: str, arguments: Mapping[str, Any]) -> No
 
 @command("resolve", example='hive kg resolve "Acme Ltd"')
 @click.argument("alias")
-@_options(_as_of, _prefix, acting_agent, _follow)
+@combined(_as_of, _prefix, acting_agent, _follow)
 def resolve(session: Session, **arguments: Any) -> None:
     """Show the entity that a name refers to, for each organisation that defines it."""
     found = session.call("entity_get_by_alias", **given(arguments))
@@ -248,7 +238,7 @@ def _via(item: Mapping[str, Any]) -> str:
 @click.option(
     "--disagreements", is_flag=True, help="Only disputed links, and where organisations differ."
 )
-@_options(
+@combined(
     _depth(1), _direction("out"), _invalidated, _filters, _follow, reach_options, _paging(100)
 )
 def query(session: Session, **arguments: Any) -> None:
@@ -267,7 +257,7 @@ def query(session: Session, **arguments: Any) -> None:
 
 @command("timeline", example="hive kg timeline Alice")
 @click.argument("entity")
-@_options(_direction("both"), _filters, _follow, reach_options, _paging(100))
+@combined(_direction("both"), _filters, _follow, reach_options, _paging(100))
 def timeline(session: Session, **arguments: Any) -> None:
     """List an entity's links in the order in which they became true, invalidated ones included."""
     _ask(session, "kg_timeline", "links", arguments, link_table)
@@ -276,7 +266,7 @@ def timeline(session: Session, **arguments: Any) -> None:
 @command("paths", example="hive kg paths Alice Rotterdam")
 @click.argument("source")
 @click.argument("target")
-@_options(_depth(5), _direction("both"), _filters, _follow, reach_options, _paging(10))
+@combined(_depth(5), _direction("both"), _filters, _follow, reach_options, _paging(10))
 def paths(session: Session, **arguments: Any) -> None:
     """Find the paths between two entities or memories, shortest first."""
     _ask(session, "find_paths", "paths", arguments, _path_tables)
@@ -285,7 +275,7 @@ def paths(session: Session, **arguments: Any) -> None:
 @command("contradictions", example="hive kg contradictions --relation works_at")
 @click.argument("entity", required=False)
 @click.option("--between-orgs", is_flag=True, help="Only where several organisations are involved.")
-@_options(_filters, _follow, reach_options, _paging(20))
+@combined(_filters, _follow, reach_options, _paging(20))
 def contradictions(session: Session, **arguments: Any) -> None:
     """Find links that give one subject and relation different objects at the same time.
 
@@ -303,7 +293,7 @@ def contradictions(session: Session, **arguments: Any) -> None:
     type=click.Choice(["graphml", "jsonl"]),
     help="The format.  [default: jsonl for a .jsonl file, else graphml]",
 )
-@_options(_depth(1), _direction("both"), _invalidated, _filters)
+@combined(_depth(1), _direction("both"), _invalidated, _filters)
 def export(session: Session, output: Path, format: str | None, **arguments: Any) -> None:
     """Export the whole graph, or the part around ENTITY, as GraphML or JSONL."""
     from hive.graph.graphml import graphml_lines

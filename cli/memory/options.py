@@ -26,7 +26,9 @@ _FLAWS: Final = {
 }
 
 
-def _combined(*options: Callable[[Any], Any]) -> Callable[[F], F]:
+def combined(*options: Callable[[Any], Any]) -> Callable[[F], F]:
+    """One decorator that adds all of these options, in this order."""
+
     def decorate(function: F) -> F:
         for option in reversed(options):
             function = option(function)
@@ -64,7 +66,7 @@ scope_option = click.option(
     help="Any user or session id; it selects a child of the namespace (repeat to nest).",
 )
 offset_option = click.option("--offset", type=click.IntRange(min=0), help="Results to skip.")
-key_options = _combined(
+key_options = combined(
     click.option("-k", "--key", help="The memory's key, instead of an id."),
     click.option("-n", "--namespace", help="The key's namespace.  [default: the home's namespace]"),
     scope_option,
@@ -77,7 +79,7 @@ must_see_option = click.option(
     metavar="ID",
     help="First wait up to 5 s until this node has this write (repeatable).",
 )
-where_options = _combined(
+where_options = combined(
     click.option(
         "--where",
         metavar="JSON",
@@ -86,7 +88,7 @@ where_options = _combined(
     ),
     click.option("--key-prefix", help="Only memories whose key starts with this."),
 )
-filter_options = _combined(
+filter_options = combined(
     prefix_option,
     scope_option,
     click.option("--org", help="Only memories of this organisation."),
@@ -100,12 +102,12 @@ filter_options = _combined(
     click.option("--on", metavar="DATE", help="Created on this day, month or year (UTC)."),
     click.option("--valid-at", type=TIME, help="True at this time."),
 )
-history_options = _combined(
+history_options = combined(
     click.option("--as-of", type=TIME, help="As hive knew it at this time."),
     click.option("--include-superseded", is_flag=True, help="Include replaced versions."),
     must_see_option,
 )
-field_options = _combined(
+field_options = combined(
     click.option("-s", "--source", help="Where the text comes from."),
     click.option("-t", "--tag", "tags", multiple=True, help="A tag (repeatable)."),
     click.option("--title", help="A short title."),
