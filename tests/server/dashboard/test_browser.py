@@ -150,6 +150,21 @@ def poll_until(page, locator, pattern):
         poll(page)
 
 
+def hold_requests(page, operation):
+    """Holds back the calls of an operation from now on. The result waits for each in turn."""
+    held = []
+    page.route(f"**/api/{operation}", lambda route: held.append(route))
+
+    def next_request():
+        give_up_at = time.perf_counter() + PATIENCE_MS / 1_000
+        while not held:
+            assert time.perf_counter() < give_up_at, f"no call of {operation}"
+            page.wait_for_timeout(50)
+        return held.pop(0)
+
+    return iter(next_request, None)
+
+
 def everything_in(page):
     """The document, its address and fields, the diagram's data and what the browser has stored."""
     return page.content() + page.evaluate(
@@ -488,15 +503,43 @@ def test_a_followed_entity_leaves_no_name_in_the_browser(page, federation, write
 
 def test_text_goes_if_the_node_does_not_confirm_it_and_returns_when_it_does(page):
     visit(page, f"search?prefix={PLANT}")
-    held = []
-    page.route("**/api/dashboard_poll", lambda route: held.append(route))
-    with page.expect_request("**/api/dashboard_poll"):
-        page.clock.run_for(ERASURE_DEADLINE_MS)
+    held = hold_requests(page, "dashboard_poll")
+    page.clock.run_for(ERASURE_DEADLINE_MS)
     expect(page.locator("main")).to_contain_text("Waiting for the node")
     assert "Pump 7" not in everything_in(page)
-    while not held:
-        page.wait_for_timeout(50)
-    held[0].continue_()
+    next(held).continue_()
+    expect(page.locator("main")).to_contain_text("Pump 7 leaks")
+
+
+@pytest.mark.parametrize("delay_ms", [6_000, 12_000])
+def test_a_slow_answer_does_not_extend_the_time_of_erased_text(page, federation, write, delay_ms):
+    acme = federation["acme-1"]
+    id = write(acme, "remember", text="The Petrel valve sticks", namespace=PLANT)
+    searches = hold_requests(page, "dashboard_search")
+    page.goto(f"{page.url.partition('#')[0]}#/search?q=Petrel")
+    search = next(searches)
+    answer = search.fetch()
+    assert "valve sticks" in answer.text()
+    write(acme, "forget", ids=[id])
+
+    polls = hold_requests(page, "dashboard_poll")
+    page.clock.run_for(delay_ms)
+    search.fulfill(response=answer)
+    if delay_ms < ERASURE_DEADLINE_MS:
+        expect(page.locator("main")).to_contain_text("valve sticks")
+        page.clock.run_for(ERASURE_DEADLINE_MS - delay_ms)
+    next(polls)
+    assert "valve sticks" not in everything_in(page)
+    expect(page.locator("main")).to_contain_text("Waiting for the node")
+
+
+def test_a_late_answer_is_shown_once_the_node_has_confirmed_it(page):
+    searches = hold_requests(page, "dashboard_search")
+    page.goto(f"{page.url.partition('#')[0]}#/search?q=leaks&prefix={PLANT}")
+    search = next(searches)
+    page.clock.run_for(2 * ERASURE_DEADLINE_MS)
+    page.route("**/api/dashboard_search", lambda route: route.continue_())
+    search.continue_()
     expect(page.locator("main")).to_contain_text("Pump 7 leaks")
 
 

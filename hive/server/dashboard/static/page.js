@@ -3,7 +3,8 @@
 //
 // No view may keep erased text for more than 10 s. So the page asks the node every `POLL_MS`, and
 // removes its content after an error, or if the node has not confirmed it for `UNCONFIRMED_MS`.
-// That also empties a hidden tab, which asks nothing.
+// That also empties a hidden tab, which asks nothing. For stored text, that time counts from the
+// question, because the text may have been erased while a slow answer was on its way.
 
 import { call } from "./api.js";
 import { StoreChanges } from "./changes.js";
@@ -20,6 +21,8 @@ const BAD_REQUESTS = [400, 403, 404];
 const main = document.querySelector("main");
 const banner = document.querySelector("#error");
 const identity = document.querySelector("#node");
+
+const waiting = () => empty("Waiting for the node to confirm that this view is current.");
 
 export function startLoading() {
   fill(banner);
@@ -43,6 +46,8 @@ export class Page {
   #route;
   #render;
   #hasChanged;
+  #hasStoredText = false;
+  #askedAtMs = 0;
   #isCurrent = false;
   #isBlank = true;
   #isUpdating = false;
@@ -114,6 +119,7 @@ export class Page {
 
   /** `live` for a view of the store, which is read again only if it may have changed. */
   liveStored(render, hasOtherChange = () => false) {
+    this.#hasStoredText = true;
     return this.live(render, async () => {
       const found = await Promise.all([this.#changes.poll(this.#answers), hasOtherChange()]);
       return found.includes(true);
@@ -149,25 +155,43 @@ export class Page {
     } while (this.#isWanted);
     this.#isUpdating = false;
     main.ariaBusy = this.#content.ariaBusy = "false";
-    this.#pollTimer = setTimeout(() => this.#poll(), POLL_MS);
+    this.#pollTimer = setTimeout(() => this.#poll(), POLL_MS - this.#ageMs());
   }
 
   async #confirm() {
     if (!this.summary) await this.#identify();
-    if ((await this.#hasChanged()) || !this.#isCurrent) {
-      this.#answers = [];
-      const rendered = await this.#render();
-      this.signal.throwIfAborted();
+    const content = await this.#read();
+    if (content) {
       fill(banner);
-      this.#draw([noticesOf(this, this.#answers), rendered]);
+      this.#draw(content);
       if (this.#isBlank) this.place.restore();
       this.#isBlank = false;
       this.#isCurrent = true;
     }
     clearTimeout(this.#blankTimer);
     if (this.#isBlank) return;
-    const waiting = empty("Waiting for the node to confirm that this view is current.");
-    this.#blankTimer = setTimeout(() => this.#blank(waiting), UNCONFIRMED_MS);
+    this.#blankTimer = setTimeout(() => this.#blank(waiting()), UNCONFIRMED_MS - this.#ageMs());
+  }
+
+  /** The view's new content, if any. The node must confirm a late answer before it is shown. */
+  async #read() {
+    let content;
+    while (true) {
+      this.#askedAtMs = performance.now();
+      if ((await this.#hasChanged()) || !(this.#isCurrent || content)) {
+        this.#answers = [];
+        const rendered = await this.#render();
+        content = [noticesOf(this, this.#answers), rendered];
+      }
+      this.signal.throwIfAborted();
+      if (this.#ageMs() < UNCONFIRMED_MS) return content;
+      this.#blank(waiting());
+    }
+  }
+
+  /** How long ago the stored text in the last answer may have been erased. */
+  #ageMs() {
+    return this.#hasStoredText ? performance.now() - this.#askedAtMs : 0;
   }
 
   async #identify() {
@@ -181,6 +205,7 @@ export class Page {
     if (this.signal.aborted) return;
     this.#blank();
     this.#isCurrent = BAD_REQUESTS.includes(error.status);
+    this.#askedAtMs = performance.now(); // so that the next attempt waits for `POLL_MS`
     if (error.isClosed) this.summary = undefined;
     showError(error);
   }
