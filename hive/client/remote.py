@@ -60,7 +60,7 @@ class Remote:
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        request = request_line(verb, arguments, self._credentials)
+        request = self._request_line(verb, arguments)
         until_us = _in_us(self._patience_s)
         if not self._turn.acquire(timeout=-1 if until_us is None else _left_s(until_us)):
             raise silent()
@@ -82,13 +82,16 @@ class Remote:
                     if self._is_closed:
                         raise closed()
                     connection.settimeout(STREAM_SILENCE_S)
-                    connection.sendall(request_line(STREAM_VERB, arguments, self._credentials))
+                    connection.sendall(self._request_line(STREAM_VERB, arguments))
                     while (line := lines.readline()).endswith(b"\n"):
                         yield parse_response(line)
                 finally:
                     self._streams.remove(connection)
         except OSError as error:
             raise lost(str(error)) from None
+
+    def _request_line(self, verb: str, arguments: Mapping[str, Any]) -> bytes:
+        return request_line(verb, arguments, self._credentials)
 
     def _disconnect_if_idle(self) -> None:
         """A client that only watches then takes one of the node's connections, not two."""

@@ -13,10 +13,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from hive.client.client import Client
-from hive.client.remote import Remote
 from hive.errors import HiveError
 from hive.lazy_dataclass import dataclass
-from hive.node.home import Home
+from hive.testbed.any_release import connect_any_release
 
 START_S: Final = 60.0
 STOP_S: Final = 10.0
@@ -84,7 +83,7 @@ class Member:
 
     def connect(self) -> Client:
         """A connection of its own, for one thread; raises `OSError` where nobody listens."""
-        return Client(Remote(Home(self.home).socket, self.answer_s))
+        return connect_any_release(self.home, self.answer_s)
 
     @contextmanager
     def connection(self) -> Iterator[Client]:

@@ -15,8 +15,9 @@ from typing import Final
 import numpy as np
 import trio
 
-from hive.client.client import Client, connect
+from hive.client.client import Client
 from hive.errors import StateError
+from hive.testbed.any_release import connect_any_release
 from hive.testbed.docstrings import docstrings
 
 from ..fixtures.homes import found_homes
@@ -102,8 +103,8 @@ class Pair:
         stack.callback(run, program, partner.path, "down")
         self.stack = stack
         self.pid: int = started["pid"]
-        self.client = stack.enter_context(connect(home.path, opens_store=False))
-        self.partner = stack.enter_context(connect(partner.path, opens_store=False))
+        self.client = stack.enter_context(connect_any_release(home.path))
+        self.partner = stack.enter_context(connect_any_release(partner.path))
         self._words = " ".join(docstring.rest for docstring in docstrings(500)).split()
         self._random = np.random.default_rng(0)
         port = int(started["http"].rpartition(":")[2])

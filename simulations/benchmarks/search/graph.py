@@ -26,9 +26,10 @@ from statistics import quantiles
 from time import perf_counter
 from typing import Final, NamedTuple
 
-from hive.client.client import Client, connect
+from hive.client.client import Client
 from hive.importers.links import LinkFile
 from hive.node import clocks
+from hive.testbed.any_release import connect_any_release
 from hive.wire.randomness import Stream
 
 from ..fixtures.program import cpu_s, init_home, peak_resident_bytes, programs, run
@@ -167,7 +168,7 @@ def _start(stack: ExitStack, program: Sequence[str], home: Path) -> _Node:
     init_home(program, home, "--listen", "127.0.0.1:0")
     started = json.loads(run(program, home, "up", "--detach", "--json"))
     stack.callback(run, program, home, "down")
-    return _Node(started["pid"], stack.enter_context(connect(home, opens_store=False)))
+    return _Node(started["pid"], stack.enter_context(connect_any_release(home)))
 
 
 def _skewed_links(stream: Stream, count: int) -> list[tuple[str, str, str]]:

@@ -1,0 +1,38 @@
+"""The benchmarks can measure the last release, whose nodes refuse today's clients."""
+
+import pytest
+
+from hive import connect
+from hive.node.outdated import OutdatedNode
+from hive.testbed.member import Member
+from simulations.benchmarks.search import graph
+from tests.compatibility.release import LAST_RELEASE
+from tests.support.forking import forking_hive
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def release(build_of):
+    """Unlike the shared fixture, this one leaves the clients' requests as they ship."""
+    return build_of(LAST_RELEASE)
+
+
+def test_a_benchmark_measures_the_last_release_beside_this_one(release):
+    report = graph.measure(link_count=10, query_count=2, baseline=forking_hive(release.path))
+    assert report.baseline_import_cpu_s > 0
+    assert report.latencies[0].cpu_p50_ms["baseline"] > 0
+
+
+def test_the_testbed_calls_a_released_node_that_refuses_an_ordinary_client(release, tmp_path):
+    node = Member("home", "old", "", tmp_path / "old")
+    release.hive(f"init --home {node.home} --listen 127.0.0.1:0")
+    node.start([forking_hive(release.path)])
+    try:
+        node.await_ready()
+        id = node.call("remember", text="The ferry leaves at nine")["id"]
+        assert [hit["id"] for hit in node.call("recall", text="ferry")["hits"]] == [id]
+        with pytest.raises(OutdatedNode), connect(node.home) as client:
+            client.status()
+    finally:
+        node.stop()
