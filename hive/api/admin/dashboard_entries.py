@@ -33,7 +33,7 @@ from hive.wire.ids import DIGEST_BYTES, digest
 ID_COUNT_MAX: Final = 800
 """So many ids fit in the body of a dashboard's request."""
 ROW_COUNT_MAX: Final = 64
-"""More new rows count as a change without being examined."""
+"""More new rows count as a change and an erasure, without being examined."""
 
 Ids = Annotated[Sequence[str], Range(0, ID_COUNT_MAX), "Whole ids."]
 
@@ -44,6 +44,7 @@ class Poll(TypedDict):
     row: int
     mark: str
     has_changed: bool
+    may_have_erased: Annotated[bool, "False if the change can only have added entries."]
 
 
 class DashboardEntry(LineageItem):
@@ -83,18 +84,24 @@ async def dashboard_poll(
         node.trust.revocation_index,
         currency_warnings(call),
     )
+    arrived = _kinds_after(call, after_row)
     return {
         "row": node.store.last_row(),
         "mark": digest("hive/dashboard-mark", repr(conditions).encode()).hex(),
-        "has_changed": has_expired or after_row is None or _has_arrivals(call, Row(after_row)),
+        "has_changed": has_expired
+        or bool(arrived - {Kind.READS}),  # a view's own reads write those
+        "may_have_erased": has_expired or Kind.FORGET in arrived,
     }
 
 
-def _has_arrivals(call: Call, row: Row) -> bool:
-    """Entries of the read log do not count, because a view's own reads write them."""
-    arrived = call.node.store.rows_after(row, ROW_COUNT_MAX)
-    kinds = {held.delta.header.kind for held in arrived}
-    return len(arrived) == ROW_COUNT_MAX or bool(kinds - {Kind.READS})
+def _kinds_after(call: Call, row: int | None) -> set[int]:
+    """The kinds of the deltas after a row. Without a row, or with too many deltas, all kinds."""
+    if row is None:
+        return set(Kind)
+    arrived = call.node.store.rows_after(Row(row), ROW_COUNT_MAX)
+    if len(arrived) == ROW_COUNT_MAX:
+        return set(Kind)
+    return {held.delta.header.kind for held in arrived}
 
 
 @operation(read_only=True, cost=Cost.ANSWER)

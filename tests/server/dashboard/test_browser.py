@@ -522,25 +522,53 @@ def test_a_slow_answer_does_not_extend_the_time_of_erased_text(page, federation,
     assert "valve sticks" in answer.text()
     write(acme, "forget", ids=[id])
 
-    polls = hold_requests(page, "dashboard_poll")
     page.clock.run_for(delay_ms)
     search.fulfill(response=answer)
+    settle(page)
     if delay_ms < ERASURE_DEADLINE_MS:
         expect(page.locator("main")).to_contain_text("valve sticks")
-        page.clock.run_for(ERASURE_DEADLINE_MS - delay_ms)
-    next(polls)
+    else:
+        assert "valve sticks" not in everything_in(page)
+
+    page.clock.run_for(max(ERASURE_DEADLINE_MS - delay_ms, POLL_MS))
+    next(searches)  # the node has answered a poll, and the page reads again
     assert "valve sticks" not in everything_in(page)
     expect(page.locator("main")).to_contain_text("Waiting for the node")
 
 
 def test_a_late_answer_is_shown_once_the_node_has_confirmed_it(page):
-    searches = hold_requests(page, "dashboard_search")
-    page.goto(f"{page.url.partition('#')[0]}#/search?q=leaks&prefix={PLANT}")
-    search = next(searches)
+    queries = hold_requests(page, "kg_query")
+    page.goto(f"{page.url.partition('#')[0]}#/graph?entity=Pump 7")
+    held = next(queries), next(queries)
     page.clock.run_for(2 * ERASURE_DEADLINE_MS)
-    page.route("**/api/dashboard_search", lambda route: route.continue_())
-    search.continue_()
-    expect(page.locator("main")).to_contain_text("Pump 7 leaks")
+    for query in held:
+        query.continue_()
+    expect(page.locator("main")).to_contain_text("Waiting for the node")
+    page.clock.run_for(POLL_MS)
+    expect(row(page, "Pump 7").first).to_be_visible()
+    assert page.evaluate(f"{CYTOSCAPE}.edges().length") > 0
+
+
+def test_a_view_stays_during_a_slow_update_until_something_is_erased(page, federation, write):
+    acme = federation["acme-1"]
+    id = write(acme, "remember", text="The Fulmar valve sticks", namespace=PLANT)
+    visit(page, "search?q=Fulmar")
+    write(acme, "remember", text="An unrelated note", namespace=PLANT)
+    searches = hold_requests(page, "dashboard_search")
+    page.clock.run_for(POLL_MS)
+    next(searches)
+
+    def answer_one_poll(after_ms):
+        with page.expect_request_finished(lambda request: request.url.endswith("dashboard_poll")):
+            page.clock.run_for(after_ms)
+
+    for _ in range(2):  # together longer than the first confirmation lasts
+        answer_one_poll(after_ms=5_000)
+    expect(page.locator("main")).to_contain_text("Fulmar valve sticks")
+    write(acme, "forget", ids=[id])
+    for _ in range(2):
+        answer_one_poll(after_ms=ERASURE_DEADLINE_MS // 2)
+    assert "valve sticks" not in everything_in(page)
 
 
 def test_an_idle_view_adds_nothing_to_the_read_log(page, federation):
@@ -621,9 +649,10 @@ def test_every_view_shows_a_links_start_disputes_and_replaced_versions(page, fed
     id = write(acme, "link", valid_from="2131-01-01", **parts, **shared)
     write(bell, "dispute", id=id, because="She has retired")
     old = write(acme, "remember", text="The derrick is operated by Zoe.", **shared)
+    write(bell, "dispute", id=old, because="Yan helps")
     write(acme, "update", id=old, text="The derrick is operated by Zoe and Yan.")
     poll(page)
-    expect(row(page, "operated by Zoe.")).to_contain_text("superseded")
+    expect(row(page, "operated by Zoe.").last).to_contain_text("superseded")
     marked = re.compile("from 2131-01-01.*upcoming.*disputed.*She has retired")
     expect(row(page, "operated_by").last).to_contain_text(marked)
     for route in ("search?q=Derrick", f"lineage?id={id}", "graph?entity=Derrick"):
@@ -636,6 +665,8 @@ def test_every_view_shows_a_links_start_disputes_and_replaced_versions(page, fed
     write(acme, "kg_invalidate", id=id, reason="A mistake")
     visit(page, f"lineage?id={old}")
     expect(page.locator("aside")).to_contain_text("superseded")
+    labels = page.evaluate(f"{CYTOSCAPE}.nodes().map((node) => node.data('label')).join()")
+    assert "earlier version disputed" in " ".join(labels.split())
     invalidated = write(acme, "link", subject="Quay", relation="is", object="open", **shared)
     write(acme, "kg_invalidate", id=invalidated, reason="It was flooded")
     visit(page, f"lineage?id={invalidated}")
@@ -745,6 +776,11 @@ def test_back_and_reload_keep_the_place_without_storing_text(page, federation):
         assert card.bounding_box()["y"] == pytest.approx(top, abs=2)
         expect(card.get_by_text("Trust chain")).to_be_visible()
     assert "Order" not in stored()
+
+    newer = [{"text": f"Newer order {number}"} for number in range(110)]
+    acme.call("remember_many", items=newer, namespace="acme/eu")
+    navigate(page, page.reload)
+    assert card.bounding_box()["y"] == pytest.approx(top, abs=2)
 
     visit(page, "health")
     length = page.evaluate("history.length")

@@ -145,10 +145,12 @@ def test_a_poll_reports_arrivals_and_entries_are_current(laptop, http):
 
     row = call("poll")["row"]
     id = laptop.ask("remember", "Valve " * 50)["id"]
-    assert call("poll", after_row=row)["has_changed"]
+    added = call("poll", after_row=row)
+    assert (added["has_changed"], added["may_have_erased"]) == (True, False)
     (entry,) = call("entries", ids=[id, "0" * 64])["entries"]
     assert (entry["state"], entry["is_cut"]) == ("live", True)
     laptop.ask("forget", id, "--yes")
+    assert call("poll", after_row=added["row"])["may_have_erased"]
     (entry,) = call("entries", ids=[id])["entries"]
     assert (entry["state"], entry["text"]) == ("forgotten", "")
     assert call("entries", ids=[id[:13]])["status"] == 400

@@ -8,25 +8,48 @@ const REREAD_MS = 60_000;
 
 export class StoreChanges {
   #page;
-  #last = {};
-  #changedAtMs = 0;
+  #lastPoll = {};
+  /** The store's `row` and `mark` before the shown answers were read, and their sources. */
+  #shown = { ids: [], isTraceable: true, atMs: 0 };
 
   constructor(page) {
     this.#page = page;
   }
 
-  /** Whether the answers may have changed since the last poll, which must have preceded them. */
-  async poll(answers) {
+  /** Whether a poll notices each expiry in the shown answers. */
+  get isTraceable() {
+    return this.#shown.isTraceable;
+  }
+
+  /** Notes the answers that are now shown. They must have been read after the last `poll`. */
+  follow(answers) {
     const objects = objectsIn(answers);
     const ids = [...new Set(objects.flatMap(sourcesOf))];
     const isTraceable = ids.length <= ID_COUNT_MAX && !objects.some(hasNameWithoutSource);
-    const asked = { after_row: this.#last.row, ids: isTraceable ? ids : [] };
-    const found = await this.#page.ask("dashboard_poll", asked);
-    const isOld = performance.now() - this.#changedAtMs >= REREAD_MS;
-    const hasChanged = found.has_changed || found.mark !== this.#last.mark || !isTraceable || isOld;
-    this.#last = found;
-    if (hasChanged) this.#changedAtMs = performance.now();
+    const { row, mark } = this.#lastPoll;
+    this.#shown = { row, mark, ids: isTraceable ? ids : [], isTraceable, atMs: performance.now() };
+  }
+
+  /** Whether the shown answers may have changed. */
+  async poll() {
+    const shown = this.#shown;
+    const found = (this.#lastPoll = await this.#ask(shown));
+    const isOld = performance.now() - shown.atMs >= REREAD_MS;
+    const hasChanged = found.has_changed || found.mark !== shown.mark || !shown.isTraceable || isOld;
+    if (!hasChanged) shown.row = found.row;
     return hasChanged;
+  }
+
+  /** Whether the node confirms that nothing in the shown answers has been erased. */
+  async isUnerased() {
+    const shown = this.#shown;
+    if (!shown.isTraceable) return false;
+    const found = await this.#ask(shown);
+    return shown === this.#shown && !found.may_have_erased && found.mark === shown.mark;
+  }
+
+  #ask({ row, ids }) {
+    return this.#page.ask("dashboard_poll", { after_row: row, ids });
   }
 }
 

@@ -8,8 +8,9 @@ const FLAWS = {
   revoked: "whose author's key was revoked",
   cut_off: "which was cut off",
 };
+const EARLIER_DISPUTED = "earlier version disputed";
 /** States that need no mark of their own. Each dispute has one. */
-const UNMARKED_STATES = ["live", "current", "disputed"];
+const UNMARKED_STATES = ["live", "current", "disputed", EARLIER_DISPUTED];
 const MILD_STATES = ["superseded", "upcoming", "ended"];
 
 export const isId = (name) => /^[0-9a-f]{64}$/.test(name);
@@ -33,7 +34,10 @@ export function statesOf(item) {
     new Date(from) > Date.now() && "upcoming",
     item.disputed_by?.length > 0 && "disputed",
   ];
-  return [...new Set(found)].filter((each) => each && !["live", "current"].includes(each));
+  const isEarlier = item.disputed_by?.length > 0 && item.disputed_by.every((each) => each.earlier_version);
+  return [...new Set(found)]
+    .filter((each) => each && !["live", "current"].includes(each))
+    .map((each) => (each === "disputed" && isEarlier ? EARLIER_DISPUTED : each));
 }
 
 function stance(each, label, tone) {

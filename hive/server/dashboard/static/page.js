@@ -2,27 +2,33 @@
 // calls it again whenever those answers may have changed.
 //
 // No view may keep erased text for more than 10 s. So the page asks the node every `POLL_MS`, and
-// removes its content after an error, or if the node has not confirmed it for `UNCONFIRMED_MS`.
-// That also empties a hidden tab, which asks nothing. For stored text, that time counts from the
-// question, because the text may have been erased while a slow answer was on its way.
+// removes its content after an error, or if the node has not confirmed it (`Confirmation`). That
+// also empties a hidden tab, which asks nothing.
+//
+// Stored text may be erased while an answer is on its way, so its confirmation dates from the
+// question. On a slow node, one update can take too long for that. The page then also asks,
+// beside the update, whether anything on it was erased.
 
 import { call } from "./api.js";
 import { StoreChanges } from "./changes.js";
-import { badge, el, empty, fill, href, message, present } from "./dom.js";
+import { Confirmation } from "./confirmation.js";
+import { badge, el, fill, href, message, present } from "./dom.js";
 import { noticesOf } from "./notices.js";
 import { patch } from "./patch.js";
 import { Place } from "./place.js";
 
 const POLL_MS = 3000;
-const UNCONFIRMED_MS = 9000;
+/** From this age of a confirmation on, the page asks beside its updates. */
+const OVERDUE_MS = 4000;
+const RECONFIRM_MS = 2000;
+/** A browser has only six connections to the node. */
+const RECONFIRM_COUNT_MAX = 3;
 /** Statuses of a request that would fail again as long as the store stays the same. */
 const BAD_REQUESTS = [400, 403, 404];
 
 const main = document.querySelector("main");
 const banner = document.querySelector("#error");
 const identity = document.querySelector("#node");
-
-const waiting = () => empty("Waiting for the node to confirm that this view is current.");
 
 export function startLoading() {
   fill(banner);
@@ -46,25 +52,26 @@ export class Page {
   #route;
   #render;
   #hasChanged;
+  #confirmation;
   #hasStoredText = false;
-  #askedAtMs = 0;
+  #reconfirmCount = 0;
   #isCurrent = false;
-  #isBlank = true;
   #isUpdating = false;
   #isWanted = false;
   #pollTimer;
-  #blankTimer;
+  #reconfirmTimer;
 
   constructor(view, params, signal, route) {
     Object.assign(this, { view, params, signal });
     this.#route = route;
     this.place = new Place(this.#content);
-    addEventListener("pagehide", () => this.#savePlace(), { signal });
+    this.#confirmation = new Confirmation(this.#content, this.place, signal);
+    addEventListener("pagehide", () => this.#confirmation.savePlace(), { signal });
     document.addEventListener("visibilitychange", () => this.#poll(), { signal });
     signal.addEventListener("abort", () => {
       clearTimeout(this.#pollTimer);
-      clearTimeout(this.#blankTimer);
-      this.#savePlace();
+      clearInterval(this.#reconfirmTimer);
+      this.#confirmation.savePlace();
     });
   }
 
@@ -113,15 +120,16 @@ export class Page {
   live(render, hasChanged = () => true) {
     this.#render = render;
     this.#hasChanged = hasChanged;
-    this.add(this.#content);
+    this.add(this.#confirmation.frame);
     return this.#update();
   }
 
   /** `live` for a view of the store, which is read again only if it may have changed. */
   liveStored(render, hasOtherChange = () => false) {
     this.#hasStoredText = true;
+    this.#reconfirmTimer = setInterval(() => this.#reconfirm(), RECONFIRM_MS);
     return this.live(render, async () => {
-      const found = await Promise.all([this.#changes.poll(this.#answers), hasOtherChange()]);
+      const found = await Promise.all([this.#changes.poll(), hasOtherChange()]);
       return found.includes(true);
     });
   }
@@ -146,52 +154,58 @@ export class Page {
     if (this.#isUpdating || this.signal.aborted) return;
     clearTimeout(this.#pollTimer);
     this.#isUpdating = true;
-    this.#content.ariaBusy = "true";
+    this.#confirmation.frame.ariaBusy = "true";
     do {
       if (this.#isWanted) this.#isCurrent = false;
       this.#isWanted = false;
-      await this.#confirm().catch((error) => this.#fail(error));
+      await this.#read().catch((error) => this.#fail(error));
       if (this.signal.aborted) return;
     } while (this.#isWanted);
     this.#isUpdating = false;
-    main.ariaBusy = this.#content.ariaBusy = "false";
-    this.#pollTimer = setTimeout(() => this.#poll(), POLL_MS - this.#ageMs());
+    main.ariaBusy = this.#confirmation.frame.ariaBusy = "false";
+    this.#pollTimer = setTimeout(() => this.#poll(), this.#pauseMs());
   }
 
-  async #confirm() {
-    if (!this.summary) await this.#identify();
-    const content = await this.#read();
-    if (content) {
-      fill(banner);
-      this.#draw(content);
-      if (this.#isBlank) this.place.restore();
-      this.#isBlank = false;
-      this.#isCurrent = true;
-    }
-    clearTimeout(this.#blankTimer);
-    if (this.#isBlank) return;
-    this.#blankTimer = setTimeout(() => this.#blank(waiting()), UNCONFIRMED_MS - this.#ageMs());
+  /** If only a new reading can confirm the text, the time of the last one counts as pause. */
+  #pauseMs() {
+    return this.#changes.isTraceable ? POLL_MS : POLL_MS - this.#confirmation.ageMs;
   }
 
-  /** The view's new content, if any. The node must confirm a late answer before it is shown. */
   async #read() {
-    let content;
-    while (true) {
-      this.#askedAtMs = performance.now();
-      if ((await this.#hasChanged()) || !(this.#isCurrent || content)) {
-        this.#answers = [];
-        const rendered = await this.#render();
-        content = [noticesOf(this, this.#answers), rendered];
-      }
-      this.signal.throwIfAborted();
-      if (this.#ageMs() < UNCONFIRMED_MS) return content;
-      this.#blank(waiting());
+    if (!this.summary) await this.#identify();
+    const polledAtMs = performance.now();
+    if (!(await this.#hasChanged()) && this.#isCurrent) {
+      this.#confirmation.extend(this.#confirmedAt(polledAtMs));
+      return;
     }
+    const askedAtMs = performance.now();
+    this.#answers = [];
+    const rendered = await this.#render();
+    this.signal.throwIfAborted();
+    fill(banner);
+    if (this.#hasStoredText) this.#changes.follow(this.#answers);
+    const draw = () => this.#draw([noticesOf(this, this.#answers), rendered]);
+    this.#confirmation.replace(this.#confirmedAt(askedAtMs), draw);
+    this.#isCurrent = true;
   }
 
-  /** How long ago the stored text in the last answer may have been erased. */
-  #ageMs() {
-    return this.#hasStoredText ? performance.now() - this.#askedAtMs : 0;
+  #confirmedAt(askedAtMs) {
+    return this.#hasStoredText ? askedAtMs : performance.now();
+  }
+
+  async #reconfirm() {
+    const { ageMs } = this.#confirmation;
+    const isOverdue = ageMs >= OVERDUE_MS && ageMs < Infinity;
+    if (!isOverdue || document.hidden || this.#reconfirmCount === RECONFIRM_COUNT_MAX) return;
+    const askedAtMs = performance.now();
+    this.#reconfirmCount += 1;
+    try {
+      if (await this.#changes.isUnerased()) this.#confirmation.extend(askedAtMs);
+    } catch {
+      this.refresh(); // the update meets the same error, and shows it
+    } finally {
+      this.#reconfirmCount -= 1;
+    }
   }
 
   async #identify() {
@@ -203,24 +217,12 @@ export class Page {
 
   #fail(error) {
     if (this.signal.aborted) return;
-    this.#blank();
+    this.#confirmation.withdraw();
+    this.#draw([]);
+    this.#changes.follow([]);
     this.#isCurrent = BAD_REQUESTS.includes(error.status);
-    this.#askedAtMs = performance.now(); // so that the next attempt waits for `POLL_MS`
     if (error.isClosed) this.summary = undefined;
     showError(error);
-  }
-
-  #blank(...content) {
-    clearTimeout(this.#blankTimer);
-    this.#savePlace();
-    this.#isBlank = true;
-    this.#isCurrent = false;
-    this.#draw(content);
-  }
-
-  #savePlace() {
-    if (!this.#isBlank) this.place.measure();
-    this.place.save();
   }
 
   #draw(content) {

@@ -9,6 +9,8 @@ import { keyed } from "./patch.js";
 import { author, foreignBadge, provenance } from "./provenance.js";
 
 const PAGE_COUNT = 50;
+/** Up to this length, a list that the user has extended grows with new memories. */
+const GROWN_COUNT_MAX = 500;
 /** The limit of `list`. */
 const LISTED_COUNT_MAX = 1000;
 
@@ -41,9 +43,7 @@ async function matches(page) {
   ];
 }
 
-async function newest(page) {
-  const { state } = page.place;
-  const wanted = state.count ?? PAGE_COUNT;
+async function listed(page, wanted) {
   const memories = [];
   let cursor;
   do {
@@ -52,16 +52,39 @@ async function newest(page) {
     memories.push(...found.memories);
     cursor = found.cursor;
   } while (cursor && memories.length < wanted);
+  return { memories, hasMore: Boolean(cursor) };
+}
+
+/** After "Show older", new memories lengthen the list instead of pushing its oldest ones out. */
+async function listedInPlace(page) {
+  const { state } = page.place;
+  const wanted = state.count ?? PAGE_COUNT;
+  let { memories, hasMore } = await listed(page, wanted);
+  if (!state.count) return { memories, hasMore };
+  const oldestIndex = () => memories.findIndex(({ id }) => id === state.oldestId);
+  if (state.oldestId && hasMore && oldestIndex() < 0 && wanted < GROWN_COUNT_MAX) {
+    ({ memories, hasMore } = await listed(page, GROWN_COUNT_MAX));
+    state.count = Math.max(wanted, oldestIndex() + 1);
+    hasMore ||= memories.length > state.count;
+    memories = memories.slice(0, state.count);
+  }
+  state.oldestId = memories.at(-1)?.id;
+  return { memories, hasMore };
+}
+
+async function newest(page) {
+  const { state } = page.place;
+  const { memories, hasMore } = await listedInPlace(page);
   if (!memories.length) return empty("No memories here. Add one with ", code('hive remember "…"'));
 
   function onclick() {
-    state.count = wanted + PAGE_COUNT;
+    state.count = (state.count ?? PAGE_COUNT) + PAGE_COUNT;
     page.refresh();
   }
   return [
     muted("Newest memories"),
     memories.map(memoryCard),
-    cursor && el("button", { onclick }, "Show older"),
+    hasMore && el("button", { onclick }, "Show older"),
   ];
 }
 
