@@ -5,6 +5,7 @@ import pytest
 from hive import connect
 from hive.node.outdated import OutdatedNode
 from hive.testbed.member import Member
+from simulations.benchmarks.federation import write_cost
 from simulations.benchmarks.search import graph
 from tests.compatibility.release import LAST_RELEASE
 from tests.support.forking import forking_hive
@@ -22,6 +23,12 @@ def test_a_benchmark_measures_the_last_release_beside_this_one(release):
     report = graph.measure(link_count=10, query_count=2, baseline=forking_hive(release.path))
     assert report.baseline_import_cpu_s > 0
     assert report.latencies[0].cpu_p50_ms["baseline"] > 0
+
+
+@pytest.mark.release
+def test_a_benchmarks_agents_write_to_the_last_release(release):
+    costs = write_cost.measure_writes({"baseline": [forking_hive(release.path)]}, 4, 2)
+    assert costs[write_cost.FIRST]["baseline"].commits > 0
 
 
 def test_the_testbed_calls_a_released_node_that_refuses_an_ordinary_client(release, tmp_path):
