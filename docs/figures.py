@@ -22,13 +22,15 @@ Each table below is filled from the [saved output](../../simulations/results/fig
 `hive bench NAME --help` gives a benchmark's method, and a [scenario's file](simulation.md#scenarios) gives its own.
 To size a federation, see [Plan capacity](../operate/capacity.md). [Limits](../reference/limits.md#performance) lists the known weaknesses.
 
-All nodes and clients shared two cores of an AMD EPYC, with Linux and CPython 3.11. The speed of this virtual machine varies by up to a factor of two,
+All nodes and clients shared two cores of an AMD EPYC, with Linux and CPython 3.14. The speed of this virtual machine varies by up to a factor of two,
 so compare times only within a row. Counts and simulated latencies do not depend on the host.
-To repeat a run, you can leave out `--baseline`, which only adds another build of hive."""  # noqa: E501
+
+A column "0.13" repeats the column on its left for that release, on the same Python. A benchmark with `--baseline` takes turns between the two.
+For the others, `tests/measurements/beside_release.py` ran the command in both checkouts."""  # noqa: E501
 
 REQUIRED_KEYS = {"section", "command", "commit", "host", "source"}
 CELL_KEYS = {"columns", "rows"}
-OPTIONAL_KEYS = {"each", "remark", "headline", "comparison"}
+OPTIONAL_KEYS = {"each", "remark", "headline", "comparison", "beside"}
 PLACEHOLDER = re.compile(r"\{(?P<expression>.+?)(?::(?P<format>[,.\d]*[f%]?))?\}")
 
 Values = Mapping[str, Any]
@@ -96,6 +98,8 @@ def _values(table: Values, folder: Path) -> Values:
 def _fill(table: Values, values: Values) -> Table:
     if "comparison" in table:
         columns, *rows = _comparison(_evaluate(table["comparison"], values))
+    elif "beside" in table:
+        columns, *rows = _beside_release(table, values)
     else:
         columns, *rows = _declared(table, values)
     return Table(
@@ -113,6 +117,24 @@ def _declared(table: Values, values: Values) -> list[tuple[str, ...]]:
     scopes = _evaluate(table["each"], values) if "each" in table else [values]
     rows = [tuple(_text(cell, scope) for cell in row) for scope in scopes for row in table["rows"]]
     return [tuple(_text(heading, values) for heading in table["columns"]), *rows]
+
+
+def _beside_release(table: Values, values: Values) -> list[tuple[str, ...]]:
+    """The declared table, with the last release's figure after each of this version's."""
+    (title, *headings), *rows = _declared(table, values)
+    _, *released_rows = _declared(table, _evaluate("last_release", values))
+    beside = [table["beside"]] * len(headings)
+    return [
+        (title, *_alternate(headings, beside)),
+        *(
+            (label, *_alternate(cells, released))
+            for (label, *cells), (_, *released) in zip(rows, released_rows, strict=True)
+        ),
+    ]
+
+
+def _alternate(first: Sequence[str], second: Sequence[str]) -> list[str]:
+    return [cell for pair in zip(first, second, strict=True) for cell in pair]
 
 
 def _comparison(saved: Values) -> list[tuple[str, ...]]:

@@ -595,7 +595,7 @@ def benchmarks_page() -> Iterator[str]:
     """The paragraphs of benchmarks.md, from the saved results."""
     figures = _sibling("figures.py")
     tables = figures["load"]()
-    yield from ("# Benchmarks", NOTICE, _headline_table(), figures["INTRODUCTION"])
+    yield from ("# Benchmarks", NOTICE, figures["INTRODUCTION"])
     for section, group in itertools.groupby(tables, lambda table: table.section):
         yield f"## {section}"
         previous = ""

@@ -47,6 +47,15 @@ def test_a_headline_shows_the_saved_value_beside_its_peer(fill):
     assert table.headline_rows == [("Recall, p95", "10 ms", "A peer")]
 
 
+def test_the_last_releases_figure_follows_each_of_this_versions(fill, tmp_path):
+    saved = {"p50": 1, "p99": 2, "last_release": {"p50": 3, "p99": 4}}
+    (tmp_path / "saved.json").write_text(json.dumps(saved))
+    rows = [["Recall", "{p50}", "{p99}"]]
+    table = fill(beside="0.1", columns=["Call", "p50", "p99"], rows=rows)
+    assert table.columns == ("Call", "p50", "0.1", "p99", "0.1")
+    assert table.rows == [("Recall", "1", "3", "2", "4")]
+
+
 def test_a_comparison_marks_the_lowest_time_and_the_highest_share(fill, tmp_path):
     systems = [
         {"name": name, "version": "1", "cpu_ms": dict.fromkeys(ROWS, figure)}
@@ -78,6 +87,7 @@ def test_a_comparison_marks_the_lowest_time_and_the_highest_share(fill, tmp_path
         ({"headline": [["Recall", "9 ms", "A peer"]]}, "typed figure"),
         ({"rows": [["Recall", "{recall.p50}"]]}, "no value for `recall.p50`"),
         ({"rows": [["Recall", "{peer}"]]}, "no value for `peer`"),
+        ({"beside": "0.1"}, "no value for `last_release`"),
         ({"headline": TABLE["rows"]}, "a peer or a floor"),
     ],
 )
