@@ -178,8 +178,9 @@ async def wait_for_revocations(old: Node, new: Node) -> None:
             raise StateError(
                 "the node that moved first has not sent the organisation's revocations, so this "
                 "one might bring a revoked agent back",
-                hint="check that it runs. If it moved with an earlier release, compare `hive agent "
-                "list` here with what was revoked, and run `hive confirm-revocations` here",
+                hint="check that it runs. If it moved with an earlier release or had more than "
+                f"{CARRIED_COUNT_MAX:,} revocations, compare `hive agent list` here with what was "
+                "revoked, and run `hive confirm-revocations` here",
             )
         await trio.sleep(POLL_S)
 
