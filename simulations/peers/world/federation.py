@@ -219,11 +219,13 @@ def found(
     threshold: int = 0,
     key_of: KeyOf = key,
     holder_count: int = KEY_COUNT_MAX,
+    freshness_threshold: int = 1,
 ) -> Federation:
     """Founds a federation whose first `holder_count` organisations each have a root key.
 
     `node_quota` is the number of nodes that each may have. `threshold` is the number of
-    holders needed to sign a root record or attest freshness; 0 means a majority.
+    holders needed to sign a root record; 0 means a majority. `freshness_threshold` is the number
+    of their issuers that must attest freshness. `hive init` and `hive found` set it to one.
     """
     members = [_Founder(name, label, node_quota, key_of) for name in names]
     founders = members[:holder_count]
@@ -237,7 +239,7 @@ def found(
             next_digests=[founder.next_digest("root") for founder in founders],
             next_threshold=needed,
             freshness_issuers=[founder.issuer_identity for founder in founders],
-            freshness_threshold=needed,
+            freshness_threshold=freshness_threshold,
             not_before_ms=FOUNDED_MS,
         ),
         *holders,

@@ -46,6 +46,19 @@ def test_silent_statement_sources_are_replaced_before_the_node_is_stale() -> Non
 
 
 @pytest.mark.slow
+def test_fewer_appointed_issuers_than_the_threshold_suffice() -> None:
+    world, nodes = mesh(3)
+    world.run(20)
+    alone = nodes[0]
+    core = alone.peer.core
+    world.partition([alone], nodes[1:])
+    world.run(60)
+    assert core.trust.freshness_threshold == 2
+    assert not core.freshness.is_fresh(world.now(alone))
+    core.trust.appoint_issuers(core.trust.freshness_issuers[:1])
+    assert core.freshness.is_fresh(world.now(alone))
+
+
 def test_a_silent_issuer_causes_no_stream_to_open() -> None:
     """All nodes miss its statement at the same moment, so streams would come as a storm."""
     world, nodes = mesh(7)

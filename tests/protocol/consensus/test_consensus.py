@@ -121,7 +121,7 @@ def test_a_reset_keeps_the_state_and_discards_a_longer_branch():
 
 
 def test_a_reset_appoints_new_issuers_when_the_others_are_gone():
-    hive = Governed(nodes=2, voters=1)
+    hive = Governed(nodes=2, voters=1, root_holders=1)
     founder, heir = hive.nodes
     hive.world.stop(founder)
     hive.run(45)

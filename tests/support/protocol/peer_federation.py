@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.identity.issuing import NODE_QUOTA, NodePlace
+from hive.trust.records import KEY_COUNT_MAX
 from simulations.peers.world import federation
 from simulations.peers.world.federation import Federation
 
@@ -16,5 +17,11 @@ def key(name: str) -> Ed25519Key:
 
 
 def found(*names: str, threshold: int = 0, node_quota: int = NODE_QUOTA) -> Federation:
-    """A federation of these organisations. The root's threshold is a majority by default."""
-    return federation.found(names, "test", node_quota, threshold, key_of=key)
+    """A federation of these organisations.
+
+    `threshold` applies to the root and to freshness statements. It is a majority by default.
+    """
+    needed = threshold or min(len(names), KEY_COUNT_MAX) // 2 + 1
+    return federation.found(
+        names, "test", node_quota, needed, key_of=key, freshness_threshold=needed
+    )

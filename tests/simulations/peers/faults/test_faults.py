@@ -52,6 +52,8 @@ converge_s = 120
 writes = 40
 recalls = 80
 """
+ISSUER_COUNT = 2
+"""The first nodes of `SMALL` are its issuers, which are fresh on their own."""
 LIARS = """
 [liars]
 count = 2
@@ -299,7 +301,7 @@ def test_a_build_below_the_version_floor_connects_only_after_its_upgrade() -> No
 def test_an_eclipsed_node_receives_nothing_and_converges_afterwards() -> None:
     text = SMALL.replace("nodes = 4", "nodes = 6").replace("inject_s = 20", "inject_s = 70") + LIARS
     quiet = Trial(small(text=text))
-    victim = next(n for n in range(6) if n not in quiet.liars)
+    victim = next(n for n in range(ISSUER_COUNT, 6) if n not in quiet.liars)
     around = Surrounded(
         name="surrounded node", at_us=8 * SECOND_US, for_us=65 * SECOND_US, node=victim
     )

@@ -2,7 +2,7 @@ import pytest
 
 from hive.errors import ConfigError
 from simulations.sweeps.scenario import load, parse, with_settings
-from simulations.sweeps.trial import case_of, parse_case
+from simulations.sweeps.trial import Trial, case_of, parse_case
 from tests.simulations.sweeps.helpers import THREE, event
 
 
@@ -16,6 +16,17 @@ def test_a_timed_event_hits_its_region_at_its_time():
     assert not case_of(with_settings(case.scenario, {"events.1.share": "0"}), 5).faults
     with pytest.raises(ConfigError, match="no such event"):
         with_settings(case.scenario, {"events.2.for_s": "1"})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("holder_count", "is_stale"), [(1, True), (2, False)])
+def test_one_remaining_issuer_keeps_the_other_regions_fresh(holder_count, is_stale):
+    settings = {"events.1.at_s": "5", "events.1.for_s": "70", "inject_s": "80"}
+    scenario = with_settings(load("region-lost"), settings | {"root_holders": str(holder_count)})
+    outcome = Trial(case_of(scenario, 0)).run()
+    assert outcome.violations == ()
+    assert outcome.sometimes["written while a region is down"] > 0
+    assert ("declined: not_fresh" in outcome.sometimes) == is_stale
 
 
 def test_every_seed_has_the_stated_rate_of_faults():
