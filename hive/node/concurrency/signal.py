@@ -33,6 +33,11 @@ class Signal:
         with turns.waiting(), trio.move_on_at(deadline):
             await self._lot.park()
 
+    async def wait_after(self, count: int, deadline: float = math.inf) -> None:
+        """Like `wait`, but returns at once if it was notified since `count` was read."""
+        if self.count == count:
+            await self.wait(deadline)
+
     async def until(self, condition: Callable[[], object], deadline: float = math.inf) -> bool:
         """Tests the condition now and after notifications. False if the deadline came first."""
         while not condition():

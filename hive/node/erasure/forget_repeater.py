@@ -22,7 +22,8 @@ from hive.protocol.ports import CutOff, all_cut_offs
 from hive.store.lmdb.store import LmdbStore
 from hive.wire.ids import DeltaId, Inception
 
-POLL_S: Final = 2
+GATHER_S: Final = 2
+"""How long commits accumulate before a pass. A pass that leaves work is also repeated after it."""
 PAUSE_S_PER_FORGET: Final = 0.02
 """Keeps the cost low while many forgets wait for the operator."""
 
@@ -41,9 +42,12 @@ class Repeating(Protocol):
 
 async def repeat_forgets(node: Repeating) -> None:
     """Runs until it is cancelled. `hive doctor` reports the forgets that it has to leave."""
-    size, waiting = 0, list[DeltaId]()
+    committed = node.driver.followers.committed
+    size = 0
+    waiting: list[DeltaId] = []
     while True:
-        await trio.sleep(POLL_S + PAUSE_S_PER_FORGET * len(waiting))
+        await trio.sleep(GATHER_S + PAUSE_S_PER_FORGET * len(waiting))
+        commit_count = committed.count
         if node.facades.retention.clock_jump()[0] > 0:
             continue  # a forget dated in the future would block its log
         try:
@@ -52,6 +56,9 @@ async def repeat_forgets(node: Repeating) -> None:
             waiting = [id for id in waiting if not await _is_done_with(node, id)]
         except HiveError as error:
             node.log.write("warning", "forget_not_repeated", reason=str(error), hint=error.hint)
+            continue
+        if not waiting:
+            await committed.wait_after(commit_count)  # only a commit can cut a forget off
 
 
 async def repeat_forgets_now(node: Repeating) -> None:
