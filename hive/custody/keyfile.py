@@ -41,7 +41,6 @@ _SEALED_BYTES_MAX: Final = 40_000
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class KeyEntry(Part):
     """One named key: its seed, its successor's, and the one staged after that (or nothing)."""
 
@@ -52,8 +51,7 @@ class KeyEntry(Part):
     staged_seed: Annotated[bytes, Octets(0, SEED_BYTES)]
 
 
-@record("keys", 1, bytes_max=_SEALED_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("keys", 1, bytes_max=_SEALED_BYTES_MAX, kw_only=True)
 class Keys(Record):
     """What is inside the box; a key file holds one entry, a backup all, a keyring's mark none."""
 
@@ -61,7 +59,6 @@ class Keys(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class DeviceKey(Part):
     """A reference to a key in a token or in Vault. Not secret."""
 
@@ -75,7 +72,6 @@ Material: TypeAlias = bytes | DeviceKey
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class KeySlot(Part):
     """`Material` as it is encoded: the reference if there is one, else the seed."""
 
@@ -84,7 +80,6 @@ class KeySlot(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class KeySeries(Part):
     """The current, next and staged keys of one name. `algorithm` applies to the seeds."""
 
@@ -110,8 +105,7 @@ class KeySeries(Part):
         return tuple(slot.reference[0] if slot.reference else slot.seed for slot in slots)
 
 
-@record("key-series", 1, bytes_max=_SEALED_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("key-series", 1, bytes_max=_SEALED_BYTES_MAX, kw_only=True)
 class KeySeriesList(Record):
     """Takes the place of `Keys` if a key is in a device, or if several are staged."""
 
@@ -142,8 +136,7 @@ def unpack(keys: Keys | KeySeriesList) -> tuple[KeySeries, ...]:
     )
 
 
-@record("sealed-keys", 1, bytes_max=_SEALED_BYTES_MAX + 512)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("sealed-keys", 1, bytes_max=_SEALED_BYTES_MAX + 512, kw_only=True)
 class SealedKeys(Record):
     """Salt, cost, nonce and box."""
 

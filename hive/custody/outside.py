@@ -31,8 +31,7 @@ FindSocket = Callable[[], Path]
 """Where the custodian listens now; raises `CustodyUnavailable`."""
 
 
-@record("outside-key", 1, bytes_max=512)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("outside-key", 1, bytes_max=512, kw_only=True)
 class OutsideKey(Record):
     """A key that an ssh-agent holds, and the one that its rotation will reveal."""
 

@@ -12,7 +12,6 @@ from typing import Annotated, Final
 from hive.custody.file import FileKeyring
 from hive.custody.signer import Entropy, Keyring
 from hive.errors import ConfigError, MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.trust.capability import (
     ASSERTION_COUNT_MAX,
@@ -35,8 +34,7 @@ _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 _Names = Annotated[tuple[str, ...], Array(Text(NAME_BYTES_MAX), REGION_COUNT_MAX)]
 
 
-@record("card", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("card", 1, bytes_max=RECORD_BYTES_MAX, kw_only=True)
 class Card(Record):
     """What an organisation tells the others about itself: nothing secret, nothing proven yet."""
 

@@ -33,7 +33,6 @@ from hive.federation.file import (
     write_revocation,
 )
 from hive.federation.seal_files import read_pages, without_pages, write_pages
-from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import PublicKey, SigningKey
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed, parse_body_untrusted, sign_record
@@ -71,8 +70,7 @@ _Bodies = Annotated[tuple[bytes, ...], Array(Octets(1, SEAL_BYTES_MAX), RECORD_C
 _Envelopes = Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), RECORD_COUNT_MAX)]
 
 
-@record("ceremony", 2, bytes_max=FILE_BYTES_MAX + SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("ceremony", 2, bytes_max=FILE_BYTES_MAX + SEAL_BYTES_MAX, kw_only=True)
 class Ceremony(Record):
     """The bodies that want signatures, parents first, and the keys that are asked.
 
@@ -86,8 +84,7 @@ class Ceremony(Record):
     evidence: _Envelopes
 
 
-@record("ceremony-signature", 1, bytes_max=FILE_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("ceremony-signature", 1, bytes_max=FILE_BYTES_MAX, kw_only=True)
 class CeremonySignature(Record):
     """One holder's partial signatures, one list entry a record signed: its place and the file."""
 

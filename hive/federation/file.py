@@ -51,16 +51,14 @@ REMEDIES: Final = {
 """What helps against a refusal that is nobody's ill will."""
 
 
-@record("federation", 1, bytes_max=FILE_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("federation", 1, bytes_max=FILE_BYTES_MAX, kw_only=True)
 class FederationFile(Record):
     """Envelopes in an order in which they are admitted, R(0) first."""
 
     envelopes: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), RECORD_COUNT_MAX)]
 
 
-@record("revocation-file", 1, bytes_max=FILE_BYTES_MAX + SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("revocation-file", 1, bytes_max=FILE_BYTES_MAX + SEAL_BYTES_MAX, kw_only=True)
 class RevocationFile(Record):
     """A revocation behind the records that it rests on, R(0) first: any node can admit it."""
 

@@ -15,7 +15,6 @@ from hive.custody.signer import Keyring
 from hive.errors import MalformedFrame, ProtocolViolation, StateError
 from hive.federation.cards import ROOT_KEY
 from hive.federation.file import read_envelopes
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.certificates import ChainVerifier
 from hive.protocol.certified_log.charter import SignedCharter
 from hive.protocol.certified_log.entries import Certified
@@ -42,7 +41,6 @@ def roots_of(trust: TrustState) -> tuple[bytes, ...]:
 
 
 @record("governance-charter-file", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class CharterFile(Record):
     """A charter with the signatures collected so far."""
 
@@ -87,7 +85,6 @@ class CharterFile(Record):
 
 
 @record("governance-log-header", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class LogHeader(Record):
     """The second line of an exported log. One line of base64 follows for each entry."""
 
@@ -96,7 +93,6 @@ class LogHeader(Record):
 
 
 @record("governance-segment-header", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class SegmentHeader(Record):
     """Replaces `LogHeader` in a segment. The earlier voter changes precede the entries."""
 

@@ -11,7 +11,6 @@ from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
 from hive.federation.cards import Card
-from hive.lazy_dataclass import dataclass
 from hive.trust.capability import CAPABILITY_COUNT_MAX, NAME_BYTES_MAX, REGION_COUNT_MAX
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import SIGNATURE_BYTES
@@ -97,8 +96,7 @@ def _read_line(untrusted: str) -> tuple[str, bytes]:
     return found[1], body
 
 
-@record("org-invite", 1, bytes_max=2 * RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("org-invite", 1, bytes_max=2 * RECORD_BYTES_MAX, kw_only=True)
 class OrgInvite(Record):
     """Where to ask, and the name and rights that the organisation's card must have."""
 
@@ -125,7 +123,6 @@ class OrgInvite(Record):
 
 
 @record("join-request", 1, bytes_max=RECORD_BYTES_MAX + 256)
-@dataclass(frozen=True, slots=True)
 class JoinRequest(Record):
     """An organisation's card. Sending it again asks for the decision."""
 
@@ -134,7 +131,6 @@ class JoinRequest(Record):
 
 
 @record("join-answer", 1, bytes_max=ANSWER_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class JoinAnswer(Record):
     """The request's state and, once it is approved, the records from R(0) to the organisation."""
 

@@ -7,7 +7,6 @@ from typing import Annotated
 
 from hive.errors import MalformedFrame
 from hive.federation.invites import ORG, PROJECT, OrgInvite, read_token, write_token
-from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import is_namespace
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.identity.invite import SECRET_BYTES
@@ -19,8 +18,7 @@ from hive.wire.schema import Record, record
 _Name = Annotated[str, Text(NAME_BYTES_MAX)]
 
 
-@record("project-invite", 1, bytes_max=2**18)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("project-invite", 1, bytes_max=2**18, kw_only=True)
 class ProjectInvite(Record):
     """Where a repository's project is shared, and with whom."""
 

@@ -40,7 +40,6 @@ from hive.federation.governance_files import CharterFile, roots_of
 from hive.federation.invites import Names, Namespaces
 from hive.federation.renewal import propose_succession, require_committed, require_holders
 from hive.federation.rights import CoOwnership, read_grant
-from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.protocol.certified_log.charter import Charter, SignedCharter, check_voters
 from hive.protocol.certified_log.entries import Endorsement
@@ -73,7 +72,6 @@ _CONSENT: Final = "root-consent"
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Consent(Part):
     """A card for the next root, signed by the present root key or a newcomer's organisation key."""
 
@@ -85,8 +83,7 @@ Consents = Annotated[tuple[Consent, ...], Many(KEY_COUNT_MAX)]
 Signatures = Annotated[tuple[bytes, ...], Array(Octets(1, SIGNATURE_FILE_BYTES_MAX), KEY_COUNT_MAX)]
 
 
-@record("org-request", 1, bytes_max=REQUEST_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("org-request", 1, bytes_max=REQUEST_BYTES_MAX, kw_only=True)
 class Request(Record):
     """The terms of one decision, and the votes so far."""
 
@@ -114,8 +111,7 @@ class Request(Record):
         return digest("hive/org-request", encode(terms))
 
 
-@record("org-vote", 1, bytes_max=64 * 1_024)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("org-vote", 1, bytes_max=64 * 1_024, kw_only=True)
 class Vote(Record):
     """A consent or a ceremony signature. With neither, the sender's organisation rejects."""
 

@@ -7,7 +7,6 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.errors import ConfigError
-from hive.lazy_dataclass import dataclass
 from hive.trust.capability import (
     ALL_ACTIONS,
     ASSERTION_COUNT_MAX,
@@ -29,7 +28,6 @@ NODE_QUOTA_MAX: Final = 1_000_000
 
 
 @record("org-rights", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Rights(Record):
     """What a grant adds. It never removes a right, because valid records depend on those."""
 
@@ -54,7 +52,6 @@ class Rights(Record):
 
 
 @record("org-co-ownership", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class CoOwnership(Record):
     """A grant of a namespace. Only one of its owners may ask for it."""
 

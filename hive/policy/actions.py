@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.records import DAY_MS
@@ -39,7 +38,6 @@ _Number = Annotated[int, Integer()]
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Party(Part):
     """Who proposes or approves: an organisation through its issuer key, or one of its agents."""
 
@@ -60,7 +58,6 @@ def approver_of(chain: Chain) -> Party | None:
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class OrgBinding(Part):
     """An organisation that a policy names or affects, with the record that voters check."""
 
@@ -70,7 +67,6 @@ class OrgBinding(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class WriteRef(Part):
     """One delta to be approved. It reveals neither content nor ids, as bodies are salted."""
 
@@ -90,8 +86,7 @@ class WriteRef(Part):
         return digest("hive/approved-write", chain + bytes((self.kind,)) + self.blinded + departed)
 
 
-@record("policy-proposal", 1, bytes_max=128 * 1024)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("policy-proposal", 1, bytes_max=128 * 1024, kw_only=True)
 class Proposal(Record):
     """A policy change (`source`, `orgs`) or an agent's write (`author`, `writes`).
 
@@ -127,7 +122,6 @@ class Proposal(Record):
 
 
 @record("policy-vote", 1, bytes_max=1024)
-@dataclass(frozen=True, slots=True)
 class Vote(Record):
     """An approval or rejection, signed by the key of `record`."""
 
@@ -145,7 +139,6 @@ class Vote(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Quorum(Part):
     """m of n parties."""
 
@@ -158,7 +151,6 @@ class Quorum(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Action(Part):
     """A proposal in the log. Every one of `quorums` must approve it.
 

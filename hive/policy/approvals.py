@@ -11,7 +11,6 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.errors import NotFound, NotPermitted, StateError
-from hive.lazy_dataclass import dataclass
 from hive.policy.actions import Action, Party, Proposal, Quorum, Vote
 from hive.policy.model import ACTION_NAMES, Policy, PolicyError
 from hive.policy.regions import NOWHERE
@@ -37,7 +36,6 @@ _ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 
 
 @record("policy-state", 1, bytes_max=(8 + PERIOD_COUNT_MAX) * STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class _Snapshot(Record):
     actions: Annotated[tuple[Action, ...], Many(2**20)] = ()
     approved: Annotated[tuple[bytes, ...], Array(_ID, 2**23)] = ()
@@ -47,7 +45,6 @@ class _Snapshot(Record):
 
 
 @record("policy-packed-state", 1, bytes_max=_Snapshot.BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class _PackedSnapshot(Record):
     """Takes the place of `_Snapshot` once there are old retirements, which need the upgrade."""
 

@@ -11,7 +11,6 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.policy.actions import SOURCE_BYTES_MAX, Action, ActionId, Party, Proposal
 from hive.wire.codec import Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, ZERO_DIGEST, Inception, RecordId
@@ -23,7 +22,6 @@ _Source = Annotated[str, Text(SOURCE_BYTES_MAX)]
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class _Shared(Part):
     """The proposer, and the policy's text before and after the name of the namespace."""
 
@@ -34,7 +32,6 @@ class _Shared(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class _Retirement(Part):
     """`position` is its index among all actions."""
 
@@ -47,7 +44,6 @@ class _Retirement(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class RetirementGroup(Part):
     """Retirements with what they have in common."""
 

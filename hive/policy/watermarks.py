@@ -31,7 +31,6 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Annotated
 
-from hive.lazy_dataclass import dataclass
 from hive.trust.seals.head_tree import HeadRoot
 from hive.wire.codec import Array, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, Inception
@@ -41,7 +40,6 @@ _Number = Annotated[int, Integer()]
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Watermark(Part):
     """The watermark of the policy versions with these epochs. It takes roots until it is closed."""
 

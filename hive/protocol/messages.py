@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text
@@ -50,7 +49,6 @@ def portions(envelopes: Sequence[bytes], bytes_max: int) -> Iterator[tuple[bytes
 
 
 @record("deltas", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Deltas(Record):
     """Untrusted delta envelopes, each log's oldest first."""
 
@@ -58,7 +56,6 @@ class Deltas(Record):
 
 
 @record("want-deltas", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class WantDeltas(Record):
     """Asks for deltas by id; answered by `Deltas` with those that are held."""
 
@@ -66,7 +63,6 @@ class WantDeltas(Record):
 
 
 @record("records", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Records(Record):
     """Trust records, in an order in which they can be admitted."""
 
@@ -74,7 +70,6 @@ class Records(Record):
 
 
 @record("want-records", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class WantRecords(Record):
     """Asks for trust records by id; answered by `Records` with those that are known."""
 
@@ -82,7 +77,6 @@ class WantRecords(Record):
 
 
 @record("revocation-list", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RevocationList(Record):
     """Sorted ids of every revocation the sender admitted; checked against a statement's root."""
 
@@ -92,7 +86,6 @@ class RevocationList(Record):
 
 
 @record("want-revocations", 2, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class WantRevocations(Record):
     """Asks for the list of revocations. A peer with the same list does not answer.
 
@@ -103,7 +96,6 @@ class WantRevocations(Record):
 
 
 @record("statements-wanted", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class StatementsWanted(Record):
     """Subscribes to new freshness statements, or unsubscribes because others deliver them."""
 
@@ -111,7 +103,6 @@ class StatementsWanted(Record):
 
 
 @record("forks", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Forks(Record):
     """Fork proofs; each is verified by itself."""
 
@@ -119,7 +110,6 @@ class Forks(Record):
 
 
 @record("interest", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Interest(Record):
     """The namespace prefixes the sender wants pushed; "" wants everything it may hold."""
 
@@ -127,7 +117,6 @@ class Interest(Record):
 
 
 @record("push", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Push(Record):
     """Delta envelopes pushed along a tree edge, in log order. Each must pass ingress.
 

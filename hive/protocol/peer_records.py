@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from hive.lazy_dataclass import dataclass
 from hive.wire.codec import INTEGER_MAX, Integer, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Inception, RecordId
 from hive.wire.schema import Many, Part, Record, part, record
@@ -18,7 +17,6 @@ SIGNED_BYTES_MAX = BODY_BYTES_MAX + SIGNATURE_BYTES + 8
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Address(Part):
     """An address that a peer advertises. `host` is an IP address or a name."""
 
@@ -28,7 +26,6 @@ class Address(Part):
 
 
 @record("peer", 1, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class PeerRecord(Record):
     """A peer's addresses. `sequence` increases with every change."""
 
@@ -40,7 +37,6 @@ class PeerRecord(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class SignedRecord(Part):
     """A record's encoded body, and the signature over the body's id."""
 

@@ -31,7 +31,6 @@ _DELAYS: Final = Delays(SECOND_US, RETRY_MAX_US)
 
 
 @record("pin", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Pin(Record):
     """Asks the receiver to keep the stream to the sender open, or releases it."""
 

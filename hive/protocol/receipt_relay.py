@@ -52,7 +52,6 @@ _Payload = Annotated[bytes, Octets(1, 16_384)]
 
 
 @record("relayed-request", 1, bytes_max=16_640)
-@dataclass(frozen=True, slots=True)
 class RelayedRequest(Record):
     """A `Request` for `target`. It may pass `relays_left` more nodes after the receiver."""
 
@@ -62,7 +61,6 @@ class RelayedRequest(Record):
 
 
 @record("relayed-answer", 1, bytes_max=16_640)
-@dataclass(frozen=True, slots=True)
 class RelayedAnswer(Record):
     """An `Answer` of `target`, and the id of its node record."""
 

@@ -11,7 +11,6 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.wire.codec import INTEGER_MAX, Array, Integer, Text
 from hive.wire.ids import NAMESPACE_BYTES_MAX
 from hive.wire.schema import Part, part
@@ -53,7 +52,6 @@ def any_covers_namespace(prefixes: Collection[str], namespace: str) -> bool:
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Capability(Part):
     """Permits actions under a namespace prefix, limited by region and time.
 

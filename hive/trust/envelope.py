@@ -24,7 +24,6 @@ ENVELOPE_BYTES_MAX: Final = SEAL_BYTES_MAX + 8_192
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Signature(Part):
     """Which key signed, and its signature over the record's id."""
 

@@ -16,7 +16,6 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.trust.capability import (
     ASSERTION_COUNT_MAX,
     CAPABILITY_COUNT_MAX,
@@ -71,7 +70,6 @@ def inception(
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class RootKey(Part):
     """One root key and the name of the organisation that holds it."""
 
@@ -79,8 +77,7 @@ class RootKey(Part):
     key: PublicKey
 
 
-@record("root", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("root", 1, bytes_max=RECORD_BYTES_MAX, kw_only=True)
 class RootRecord(Record):
     """R(k): m-of-n root keys; the federation's id is the id of R(0).
 
@@ -107,8 +104,7 @@ class RootRecord(Record):
     not_after_ms: _Number
 
 
-@record("org", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("org", 1, bytes_max=RECORD_BYTES_MAX, kw_only=True)
 class OrgRecord(Record):
     """An organisation: its keys and what it owns; signed by m keys of `root_record`.
 
@@ -134,8 +130,7 @@ class OrgRecord(Record):
     not_after_ms: _Number
 
 
-@record("issuer", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("issuer", 1, bytes_max=RECORD_BYTES_MAX, kw_only=True)
 class IssuerRecord(Record):
     """One online key of an org that signs node and agent records and TLS leaves.
 
@@ -157,8 +152,7 @@ class IssuerRecord(Record):
     not_after_ms: _Number
 
 
-@record("node", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("node", 1, bytes_max=RECORD_BYTES_MAX, kw_only=True)
 class NodeRecord(Record):
     """A node's signing key, datagram key (new in each record) and location; signed by an issuer.
 
@@ -185,8 +179,7 @@ class NodeRecord(Record):
     not_after_ms: _Number
 
 
-@record("agent", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("agent", 1, bytes_max=RECORD_BYTES_MAX, kw_only=True)
 class AgentRecord(Record):
     """An agent, which authors deltas; signed by an issuer or by a node with `issue_agent`.
 
@@ -208,8 +201,7 @@ class AgentRecord(Record):
     not_after_ms: _Number
 
 
-@record("session", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("session", 1, bytes_max=RECORD_BYTES_MAX, kw_only=True)
 class SessionRecord(Record):
     """A software key standing in for a slow hardware key of an agent or node; signed by that key.
 
@@ -225,7 +217,6 @@ class SessionRecord(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class SealEntry(Part):
     """The last valid entry of an author log: the log's digest, a sequence and a delta id."""
 
@@ -234,8 +225,7 @@ class SealEntry(Part):
     head: _Id
 
 
-@record("revocation", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("revocation", 1, bytes_max=SEAL_BYTES_MAX, kw_only=True)
 class RevocationRecord(Record):
     """Permanently revokes a generation of an identity; signed by the keys of `signer_record`.
 
@@ -259,8 +249,7 @@ class RevocationRecord(Record):
     seal: Annotated[tuple[SealEntry, ...], Many(SEAL_ENTRY_COUNT_MAX)]
 
 
-@record("revocation", 2, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("revocation", 2, bytes_max=SEAL_BYTES_MAX, kw_only=True)
 class PagedRevocation(RevocationRecord):
     """A revocation whose log heads are in pages (`paged_seals`), so that any number fits.
 
@@ -283,8 +272,7 @@ def sealed_count(revocation: RevocationRecord) -> int:
     return sum(entry.head != SEAL_KEEPS_CLONE for entry in revocation.seal)
 
 
-@record("freshness", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("freshness", 1, bytes_max=RECORD_BYTES_MAX, kw_only=True)
 class FreshnessRecord(Record):
     """An issuer's signed, dated summary of the revocations and policy epochs that it knows.
 

@@ -14,7 +14,6 @@ from collections.abc import Callable, Sequence
 from typing import Annotated, Final, TypeAlias
 
 from hive.errors import MalformedFrame, StateError
-from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey, SigningKey, is_sound, verify
 from hive.trust.envelope import Signature, Signed, parse_body_untrusted
@@ -148,16 +147,14 @@ def federation_of(root: Signed[RootRecord]) -> FederationId:
 # Ceremonies.
 
 
-@record("proposal", 1, bytes_max=SEAL_BYTES_MAX + 256)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("proposal", 1, bytes_max=SEAL_BYTES_MAX + 256, kw_only=True)
 class Proposal(Record):
     """The body of a record that needs signatures."""
 
     body: Annotated[bytes, Octets(1, SEAL_BYTES_MAX)]
 
 
-@record("partial", 1, bytes_max=1_024)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("partial", 1, bytes_max=1_024, kw_only=True)
 class Partial(Record):
     """One key's signature over a proposed record."""
 

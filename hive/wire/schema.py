@@ -1,6 +1,6 @@
 """Labelled, versioned records declared as dataclasses.
 
-A record class is a frozen slotted dataclass, decorated with `@record(label, version)`, whose
+`@record(label, version)` makes a subclass of `Record` a frozen slotted dataclass. Its
 fields carry their shapes: `key: Annotated[bytes, Octets(32, 32)]`. Nested parts are decorated
 with `@part` and written as bare class names or `Annotated[tuple[Part, ...], Many(n)]`. The
 encoded form is `[label, version, *fields]` (a part: `[*fields]`), in the order of declaration.
@@ -10,7 +10,17 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable
-from typing import Annotated, Any, ClassVar, Self, TypeVar, get_args, get_origin, get_type_hints
+from typing import (
+    Annotated,
+    Any,
+    ClassVar,
+    Self,
+    TypeVar,
+    dataclass_transform,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
@@ -138,20 +148,36 @@ def _derive_shapes(cls: type[Part]) -> None:
         cls.BODY_SHAPE = Fields((Constant(cls.LABEL), Constant(cls.VERSION), *cls.SHAPE.fields))
 
 
-def part[P: Part](cls: type[P]) -> type[P]:
-    """Completes a frozen slotted dataclass into a part. Annotations are read on first use."""
-    derived = "SHAPE", "_PARTS", "_NAMES", "_IS_NAMED"
-    for name in (*derived, *(["BODY_SHAPE"] if issubclass(cls, Record) else [])):
+def _defer_shapes(cls: type[Part], *names: str) -> None:
+    """Makes the class read its annotations when one of the derived attributes is first used."""
+    for name in ("SHAPE", "_PARTS", "_NAMES", "_IS_NAMED", *names):
         setattr(cls, name, _LazyShapes(cls, name))
-    return cls
 
 
-def record(label: str, version: int, *, bytes_max: int) -> Callable[[type[R]], type[R]]:
-    """Completes a frozen slotted dataclass into a record whose body is at most `bytes_max` long."""
+@dataclass_transform(frozen_default=True, field_specifiers=(dataclasses.field,))
+def part[P: Part](cls: type[P]) -> type[P]:
+    """Makes a subclass of `Part` a frozen slotted dataclass."""
+    made = dataclass(frozen=True, slots=True)(cls)
+    _defer_shapes(made)
+    return made
+
+
+@dataclass_transform(frozen_default=True, field_specifiers=(dataclasses.field,))
+def record(
+    label: str, version: int, *, bytes_max: int, kw_only: bool = False, slots: bool = True
+) -> Callable[[type[R]], type[R]]:
+    """Makes a subclass of `Record` a frozen dataclass whose body is at most `bytes_max` long.
+
+    `kw_only` and `slots` are the options of `dataclass`. A `cached_property` needs `slots=False`.
+    """
 
     def complete(cls: type[R]) -> type[R]:
-        cls.LABEL, cls.VERSION, cls.BODY_BYTES_MAX = label, version, bytes_max
-        return part(cls)
+        made = dataclass(frozen=True, slots=slots, kw_only=kw_only)(cls)
+        made.LABEL = label
+        made.VERSION = version
+        made.BODY_BYTES_MAX = bytes_max
+        _defer_shapes(made, "BODY_SHAPE")
+        return made
 
     return complete
 

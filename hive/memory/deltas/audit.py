@@ -7,9 +7,9 @@ as they do to the memories; retention does not. No entry has a field for content
 
 from __future__ import annotations
 
+from dataclasses import KW_ONLY
 from typing import Annotated, Final, Protocol
 
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import BODY_BYTES_MAX, SALT_BYTES, Header, Kind
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.verification.chain import Chain
@@ -26,10 +26,10 @@ _Identity = Annotated[bytes, Octets(0, DIGEST_BYTES)]
 
 
 @part
-@dataclass(frozen=True, slots=True, kw_only=True)
 class Read(Part):
     """One answer or denial. It repeats the names, because trust records are not kept for ever."""
 
+    _: KW_ONLY
     at_ms: Annotated[int, Integer()]
     operation: _Name
     namespace: Annotated[str, Text(NAMESPACE_BYTES_MAX)]
@@ -50,7 +50,6 @@ class Read(Part):
 
 
 @record("reads-body", 1, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class ReadsBody(Record):
     """A batch of entries. Concurrent reads share one delta."""
 

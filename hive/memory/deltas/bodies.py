@@ -54,7 +54,6 @@ def _with_attributes(version: int | None = None) -> Callable[[C], C]:
 
 
 @record("memory-body", 1, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class MemoryBody(Record):
     """The text of a memory. `source` tells the reader where it came from."""
 
@@ -67,7 +66,6 @@ class MemoryBody(Record):
 
 
 @record("link-body", 1, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class LinkBody(Record):
     """A subject-relation-object triple, with its validity interval and its observer."""
 
@@ -81,7 +79,6 @@ class LinkBody(Record):
 
 
 @record("link-body", 2, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class LinkBodyV2(Record):
     """A link whose interval may precede 1970: a bound is one signed number, or empty if open."""
 
@@ -95,7 +92,6 @@ class LinkBodyV2(Record):
 
 
 @record("invalidate-body", 1, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class InvalidateBody(Record):
     """Records when the target stopped being true. The target is not erased."""
 
@@ -106,7 +102,6 @@ class InvalidateBody(Record):
 
 
 @record("entity-body", 1, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class EntityBody(Record):
     """Defines, merges or splits an entity: `operation` is "define", "merge" or "split"."""
 
@@ -117,7 +112,6 @@ class EntityBody(Record):
 
 
 @record("supersede-body", 1, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class SupersedeBody(Record):
     """A newer text in place of the target's."""
 
@@ -128,7 +122,6 @@ class SupersedeBody(Record):
 
 
 @record("forget-body", 1, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class ForgetBody(Record):
     """The ids, all in one namespace, whose bodies every node must erase permanently."""
 
@@ -177,7 +170,6 @@ class Content:
 
 
 @record("memory-body", 2, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class MemoryBodyV2(Record):
     """A memory with optional attributes. Absent ones are empty or 0; an absent confidence is -1."""
 
@@ -196,7 +188,6 @@ class MemoryBodyV2(Record):
 
 
 @record("supersede-body", 2, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class SupersedeBodyV2(Record):
     """A complete new version of the target; it inherits nothing."""
 
@@ -216,7 +207,6 @@ class SupersedeBodyV2(Record):
 
 
 @record("memory-body", 3, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 @_with_attributes(3)
 class MemoryBodyV3(MemoryBodyV2):
     """Adds a key (one string, or empty for none), an expiry and attributes."""
@@ -226,7 +216,6 @@ class MemoryBodyV3(MemoryBodyV2):
 
 
 @record("supersede-body", 3, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 @_with_attributes(3)
 class SupersedeBodyV3(SupersedeBodyV2):
     """Adds the same fields as `MemoryBodyV3`. Every version of a memory repeats its key."""

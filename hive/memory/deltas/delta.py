@@ -82,7 +82,6 @@ ACTION_OF: Final[dict[int, int]] = {
 
 
 @record("delta", 1, bytes_max=HEADER_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Header(Record):
     """What an author signs.
 
@@ -121,7 +120,6 @@ class Header(Record):
 
 
 @record("batch", 1, bytes_max=512)
-@dataclass(frozen=True, slots=True)
 class Batch(Record):
     """What is signed for up to 64 consecutive deltas of one chain; leaves are the delta ids."""
 
@@ -133,7 +131,6 @@ class Batch(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Proof(Part):
     """The author's signature: over the delta's id (`count` 0) or over the batch it is in."""
 

@@ -35,7 +35,6 @@ _Number = Annotated[int, Integer()]
 
 
 @record("receipt", 1, bytes_max=RECEIPT_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Receipt(Record):
     """States when a node admitted deltas, and under which policy epochs, lease and freshness."""
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Annotated, Final, Protocol
 
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.bodies import content_of, parse_body_untrusted
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Head, Held
@@ -30,7 +29,6 @@ _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 
 
 @record("subject-request", 1, bytes_max=22_000)
-@dataclass(frozen=True, slots=True)
 class RequestPart(Record):
     """Asks the organisation `to` to erase entries. `terms[n]` is encrypted under `entries[n]`."""
 
@@ -45,7 +43,6 @@ class RequestPart(Record):
 
 
 @record("subject-reply", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class Reply(Record):
     """The decision on a request's first `entry_count` entries. The memory's text is the reason."""
 

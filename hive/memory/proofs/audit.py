@@ -11,7 +11,6 @@ from collections.abc import Iterator, Sequence
 from typing import Annotated, Any, Final
 
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.own_authority import is_valid_in
 from hive.memory.proofs.bundle import (
@@ -45,7 +44,6 @@ _Namespace = Annotated[str, Text(NAMESPACE_BYTES_MAX)]
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Span(Part):
     """The positions of one log that a file has, both ends included."""
 
@@ -55,8 +53,7 @@ class Span(Part):
     last: Annotated[int, Integer(1)]
 
 
-@record("read-log-manifest", 1, bytes_max=MANIFEST_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("read-log-manifest", 1, bytes_max=MANIFEST_BYTES_MAX, kw_only=True)
 class Manifest(Record):
     """What a node exported. A long export has several files, numbered from 1."""
 

@@ -15,7 +15,6 @@ from collections.abc import Sequence
 from typing import Annotated, Any, Final
 
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.memory.durability import LMDB, Copy, require_class, shortfall
 from hive.memory.own_authority import is_valid_in
 from hive.memory.proofs.bundle import RECORD_COUNT_MAX, admit_all
@@ -39,7 +38,6 @@ Ids = Annotated[tuple[DeltaId, ...], Array(ID, PAGE_COUNT)]
 
 
 @record("storage-receipt", 1, bytes_max=16_384)
-@dataclass(frozen=True, slots=True)
 class StorageReceipt(Record):
     """The node record fixes the signer's federation and region, and the zone of its LMDB store."""
 
@@ -71,7 +69,6 @@ class StorageReceipt(Record):
 
 
 @record("signed-storage-receipt", 1, bytes_max=16_384)
-@dataclass(frozen=True, slots=True)
 class SignedReceipt(Record):
     """A receipt and its signature; also the frame in which a holder sends it."""
 
@@ -80,7 +77,6 @@ class SignedReceipt(Record):
 
 
 @record("durability-proof", 1, bytes_max=64 * 1_024 * 1_024)
-@dataclass(frozen=True, slots=True)
 class DurabilityProof(Record):
     """The claim that deltas meet some classes, with its evidence."""
 

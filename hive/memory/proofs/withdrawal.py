@@ -21,7 +21,6 @@ WITHDRAWAL_BYTES_MAX: Final = _PROOF_BYTES_MAX + 512
 
 
 @record("withdrawal", 1, bytes_max=WITHDRAWAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Withdrawal(Record):
     """Withdraws the deltas from the forked position on that are stamped between the younger delta
     of the proof and `last_hlc`. `node_record` names the key that signs it."""
@@ -37,7 +36,6 @@ class Withdrawal(Record):
 
 
 @record("signed-withdrawal", 1, bytes_max=WITHDRAWAL_BYTES_MAX + 256)
-@dataclass(frozen=True, slots=True)
 class SignedWithdrawal(Record):
     """A withdrawal as it is sent and stored."""
 

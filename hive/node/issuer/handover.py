@@ -9,13 +9,12 @@ The request is a `RenewalLetter`, which relays pass on.
 
 from __future__ import annotations
 
-from dataclasses import fields
+from dataclasses import KW_ONLY, fields
 from typing import Annotated, Any
 
 from hive.custody.keyfile import KeySeries
 from hive.custody.signer import Signer
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.issuer.messages import ANSWER_BYTES_MAX, HAND_OVER, RenewalLetter, renewal_subject
@@ -31,10 +30,10 @@ _Rules = Annotated[tuple[str, ...], Array(Text(4_096), 4_096)]
 
 
 @part
-@dataclass(frozen=True, slots=True, kw_only=True)
 class CommonSettings(Part):
     """The settings that must be equal for a call to have the same result on each standby."""
 
+    _: KW_ONLY
     namespace: _Name
     namespace_aliases: _Rules
     residency: _Rules
@@ -51,8 +50,7 @@ class CommonSettings(Part):
         return {field.name: getattr(self, field.name) for field in fields(self)}
 
 
-@record("handover", 1, bytes_max=ANSWER_BYTES_MAX - 1_024)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("handover", 1, bytes_max=ANSWER_BYTES_MAX - 1_024, kw_only=True)
 class Handover(Record):
     """Secret. For a key in a device, it has only the location."""
 
@@ -66,7 +64,6 @@ class Handover(Record):
 
 
 @record("sealed-handover", 1, bytes_max=ANSWER_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class SealedHandover(Record):
     sender_key: Annotated[bytes, Octets(KEY_BYTES, KEY_BYTES)]
     """Used once, so the box needs no nonce."""

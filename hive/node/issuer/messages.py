@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey
 from hive.trust.envelope import ENVELOPE_BYTES_MAX, Signed
 from hive.trust.records import (
@@ -44,7 +43,6 @@ _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 
 
 @record("enrol", 1, bytes_max=2 * RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class EnrolmentLetter(Record):
     """An enrolment request, encrypted with the invite's secret."""
 
@@ -52,7 +50,6 @@ class EnrolmentLetter(Record):
 
 
 @record("enrol-answer", 1, bytes_max=ANSWER_BYTES_MAX + LEAF_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class EnrolmentReply(Record):
     """The encrypted answer, and the TLS certificate if a node was enrolled."""
 
@@ -61,7 +58,6 @@ class EnrolmentReply(Record):
 
 
 @record("renewal", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RenewalLetter(Record):
     """Asks the issuer to renew a record. It is signed by the record's current key.
 
@@ -89,7 +85,6 @@ class RenewalLetter(Record):
 
 
 @record("renewal-with-chain", 1, bytes_max=SEAL_BYTES_MAX + 1_024)
-@dataclass(frozen=True, slots=True)
 class RenewalWithChain(Record):
     """A renewal request with the sender's records, for an issuer that has not seen them."""
 
@@ -98,7 +93,6 @@ class RenewalWithChain(Record):
 
 
 @record("rotation", 1, bytes_max=SEAL_BYTES_MAX + 1_024)
-@dataclass(frozen=True, slots=True)
 class RotationLetter(Record):
     """Asks the issuer to countersign a rotation record that the new key has signed.
 
@@ -123,7 +117,6 @@ class RotationLetter(Record):
 
 
 @record("page-upload", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class PageUpload(Record):
     """Pages of a seal, after any records that the receiver needs to verify them.
 
@@ -136,7 +129,6 @@ class PageUpload(Record):
 
 
 @record("pages-taken", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class PagesTaken(Record):
     """How many pages of a `PageUpload` the receiver now has."""
 
@@ -148,7 +140,6 @@ def _is_of_key(record: Record, key: PublicKey) -> bool:
 
 
 @record("renewed", 1, bytes_max=ANSWER_BYTES_MAX + LEAF_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RenewalReply(Record):
     """The records in order of admission and the new TLS certificate, or a refusal."""
 

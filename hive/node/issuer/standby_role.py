@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.node.issuer.own_machines import marked, personal_namespace
 from hive.node.issuer.standby import STANDBY_META
 from hive.protocol.core import OwnNode
@@ -35,7 +34,6 @@ _MARK_COUNT: Final = 2
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class KeyRecipient(Part):
     """A node that may fetch this node's keys."""
 
@@ -45,7 +43,6 @@ class KeyRecipient(Part):
 
 
 @record("standby-role", 1, bytes_max=128 * 1_024)
-@dataclass(frozen=True, slots=True)
 class StoredRole(Record):
     personal: Annotated[str, Text(NAMESPACE_BYTES_MAX)] = ""
     """The personal namespace, if all these nodes are one person's machines."""
@@ -62,7 +59,6 @@ class StoredRole(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class InviteChain(Part):
     """If this node invited B, and B invited C, then C is a recipient `via` B."""
 
@@ -71,7 +67,6 @@ class InviteChain(Part):
 
 
 @record("invite-chains", 1, bytes_max=320 * 1_024)
-@dataclass(frozen=True, slots=True)
 class InviteChains(Record):
     """Stored, and sent to another standby. Its request has no chains."""
 

@@ -15,7 +15,6 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 from hive.federation.requests import REQUEST_BYTES_MAX, TERMS_BYTES_MAX
-from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
 from hive.trust.records import RECORD_BYTES_MAX, SEAL_BYTES_MAX
@@ -33,7 +32,6 @@ TO_INVITER, TO_JOINER = b"join-request", b"join-answer"
 
 
 @record("org-join", 1, bytes_max=2 * RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class JoinMessage(Record):
     """An encrypted `JoinRequest`. The reply is an `EnrolmentReply` that carries a `JoinAnswer`."""
 
@@ -41,7 +39,6 @@ class JoinMessage(Record):
 
 
 @record("member-message", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class MemberMessage(Record):
     """A message signed by the node whose record ends `chain`.
 
@@ -61,7 +58,6 @@ def message_subject(at_ms: int, body: bytes, question: bytes) -> Digest:
 
 
 @record("org-departed", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Departed(Record):
     """The reply to a `MemberMessage` from a revoked node: its revocation, after its signers."""
 
@@ -69,7 +65,6 @@ class Departed(Record):
 
 
 @record("org-requests", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Listing(Record):
     """A node's pending requests, or the one that was voted on, or why the vote was refused."""
 
@@ -81,7 +76,6 @@ _Records = Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 1_0
 
 
 @record("org-renewal-query", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RenewalQuery(Record):
     """Offers records, and asks for the newest ones of the sender's organisation and of `orgs`."""
 
@@ -92,7 +86,6 @@ class RenewalQuery(Record):
 
 
 @record("org-renewal-answer", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RenewalAnswer(Record):
     """The records that were asked for and, for a request, a `Vote` or a refusal."""
 

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final, NamedTuple
 
-from hive.lazy_dataclass import dataclass
 from hive.memory.erasure.terms import TERM_BYTES_MAX, Term
 from hive.node.concurrency.pacing import paced_map
 from hive.node.concurrency.waiting import until
@@ -33,7 +32,6 @@ POLL_S: Final = 0.1
 
 
 @record("outbox-query", 1, bytes_max=4_096)
-@dataclass(frozen=True, slots=True)
 class OutboxQuery(Record):
     """With a `term`, searches the writes at or below `prefix`. Without one, counts the writes up to
     `before_ms` that no search of `case` has cleared, and its later matches."""
@@ -45,7 +43,6 @@ class OutboxQuery(Record):
 
 
 @record("outbox-report", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class OutboxReport(Record):
     write_count: Annotated[int, Integer()]
     has_remnants: Annotated[bool, Flag()]

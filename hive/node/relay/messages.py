@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.node.relay.routes import TARGET_BYTES
 from hive.protocol.connections.link_requests import REQUEST_BYTES_MAX
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
@@ -30,7 +29,6 @@ _Records = Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), REC
 
 
 @record("forward-request", 1, bytes_max=REQUEST_BYTES_MAX + 64)
-@dataclass(frozen=True, slots=True)
 class ForwardRequest(Record):
     """A request for a route's target. The reply is the target's own, or a `ForwardRefusal`."""
 
@@ -40,7 +38,6 @@ class ForwardRequest(Record):
 
 
 @record("forward-refusal", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class ForwardRefusal(Record):
     """Why the relay has no answer. It is a code, so that a relay cannot word an error."""
 
@@ -52,7 +49,6 @@ class ForwardRefusal(Record):
 
 
 @record("relay-query", 1, bytes_max=2 * RECORDS_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RelayQuery(Record):
     """The body of a `MemberMessage` that asks for a `RelayAnswer`."""
 
@@ -63,14 +59,12 @@ class RelayQuery(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Target(Part):
     peer: Annotated[PeerId, Octets(PEER_ID_BYTES, PEER_ID_BYTES)]
     org: Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 
 
 @record("relay-answer", 1, bytes_max=2 * RECORDS_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RelayAnswer(Record):
     """The nodes to which the sender can pass requests, and the records that the query lacked."""
 
@@ -81,7 +75,6 @@ class RelayAnswer(Record):
 
 
 @record("relay-poll", 1, bytes_max=REQUEST_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RelayPoll(Record):
     """Asks for one `LinkRequest` on this stream, which the sender answers with a `LinkAnswer`."""
 

@@ -10,7 +10,6 @@ from typing import Annotated, Final, NamedTuple, Protocol
 import trio
 
 from hive.errors import HiveError, TransportError
-from hive.lazy_dataclass import dataclass
 from hive.node.concurrency.waiting import until
 from hive.node.retirement.host import Host
 from hive.node.retirement.keys import held_keys
@@ -36,13 +35,11 @@ _Names = Annotated[tuple[str, ...], Array(Text(NAMESPACE_BYTES_MAX), NAME_COUNT_
 
 
 @record("want-holdings", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class WantHoldings(Record):
     interest: _Names
 
 
 @record("holdings", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Holdings(Record):
     keys: _Names
     """See `held_keys`."""

@@ -6,7 +6,6 @@ from enum import StrEnum
 from typing import Annotated, Final
 
 from hive.custody.keyfile import KeySeries
-from hive.lazy_dataclass import dataclass
 from hive.node.issuer.standby_role import ENTRY_COUNT_MAX, KeyRecipient
 from hive.node.standbys.kind import KEY_BYTES_MAX
 from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey
@@ -37,8 +36,7 @@ class Action(StrEnum):
     """Another issuer revokes it, because a revoked node cannot deliver its own revocation."""
 
 
-@record("retirement-step", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("retirement-step", 1, bytes_max=SEAL_BYTES_MAX, kw_only=True)
 class Step(Record):
     """Starts an action, or asks for its `Progress`."""
 
@@ -55,8 +53,7 @@ class Step(Record):
     """The issuer key's signature of the session."""
 
 
-@record("retirement-progress", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("retirement-progress", 1, bytes_max=SEAL_BYTES_MAX, kw_only=True)
 class Progress(Record):
     is_done: Annotated[bool, Flag()] = True
     error: Annotated[str, _TEXT] = ""
@@ -67,7 +64,6 @@ class Progress(Record):
 
 
 @record("log-lengths", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class LogLengths(Record):
     """A request has the logs, and its reply their lengths."""
 
@@ -76,7 +72,6 @@ class LogLengths(Record):
 
 
 @record("want-retiring-rows", 1, bytes_max=8_192)
-@dataclass(frozen=True, slots=True)
 class WantRows(Record):
     """The successor asks a draining node for one kind of its state. Answered by `Rows`."""
 
@@ -84,8 +79,7 @@ class WantRows(Record):
     start: Annotated[bytes, Octets(0, KEY_BYTES_MAX)]
 
 
-@record("retiring-contents", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("retiring-contents", 1, bytes_max=SEAL_BYTES_MAX, kw_only=True)
 class Contents(Record):
     """What a retiring node has. A request is empty."""
 
@@ -98,15 +92,13 @@ class Contents(Record):
 
 
 @record("revoked-tokens", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RevokedTokens(Record):
     """A page of sorted hashes. A request has the last hash of the previous page, or none."""
 
     hashes: _Digests = ()
 
 
-@record("retiring-keys", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("retiring-keys", 1, bytes_max=SEAL_BYTES_MAX, kw_only=True)
 class KeyTransfer(Record):
     """Secret. No request fetches it, because the thief of a standby could send that request."""
 

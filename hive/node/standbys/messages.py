@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.node.standbys.kind import KEY_BYTES_MAX, VALUE_BYTES_MAX
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.crypto.keys import SIGNATURE_BYTES
@@ -33,7 +32,6 @@ _Records = Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), ITE
 
 
 @record("standby-hello", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Hello(Record):
     """One half of a key exchange, signed by a node. `records` is its trust chain."""
 
@@ -49,7 +47,6 @@ class Hello(Record):
 
 
 @record("standby-sealed", 1, bytes_max=SEAL_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Sealed(Record):
     """An encrypted request or reply. `session` is the responder's exchange key."""
 
@@ -59,7 +56,6 @@ class Sealed(Record):
 
 
 @record("standby-compare", 1, bytes_max=_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Compare(Record):
     """The sender's checksum of each kind. Answered by `Differences`."""
 
@@ -69,7 +65,6 @@ class Compare(Record):
 
 
 @record("standby-differences", 1, bytes_max=_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Differences(Record):
     """The checksums of the buckets, for each kind that differs."""
 
@@ -80,7 +75,6 @@ class Differences(Record):
 
 
 @record("standby-fetch", 1, bytes_max=_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Fetch(Record):
     """Asks for the `Rows` of some buckets from the key `start` on, except those in `known`."""
 
@@ -91,7 +85,6 @@ class Fetch(Record):
 
 
 @record("standby-rows", 1, bytes_max=_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Rows(Record):
     """Rows with their trust records. As a request it is answered by `Outcome`."""
 
@@ -103,7 +96,6 @@ class Rows(Record):
 
 
 @record("standby-handover", 1, bytes_max=_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Handover(Record):
     """Rows that the sender's region may no longer hold. Answered by `Outcome`."""
 
@@ -111,13 +103,11 @@ class Handover(Record):
 
 
 @record("standby-outcome", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Outcome(Record):
     is_stored: Annotated[bool, Flag()]
 
 
 @record("agent-report", 1, bytes_max=_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class AgentReport(Record):
     """Tells an issuer of a node's agents. The reply lists those of `series` that it still lacks."""
 
@@ -126,7 +116,6 @@ class AgentReport(Record):
 
 
 @record("issuer-proof", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class IssuerProof(Record):
     """The issuer key's signature of a session. It is empty in a request and in a refusal."""
 

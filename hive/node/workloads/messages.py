@@ -14,7 +14,6 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 from hive.errors import HiveError, NotPermitted, ResourceError
-from hive.lazy_dataclass import dataclass
 from hive.node.workloads.rules import RULE_COUNT_MAX, TEXT_BYTES_MAX, Rule
 from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
@@ -36,7 +35,6 @@ class AgentCapReached(NotPermitted):
 
 
 @record("workload-rules", 1, bytes_max=RULES_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RuleSet(Record):
     """All rules of an organisation. A node keeps the set with the highest `version`."""
 
@@ -55,7 +53,6 @@ class RuleSet(Record):
 
 
 @record("workload-request", 1, bytes_max=2_048)
-@dataclass(frozen=True, slots=True)
 class WorkloadRequest(Record):
     """Asks for rules newer than `version` and, with a `rule` id, for the agent of a subject.
 
@@ -76,7 +73,6 @@ class WorkloadRequest(Record):
 
 
 @record("workload-reply", 1, bytes_max=2 * RULES_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class WorkloadReply(Record):
     """The reply to a `WorkloadRequest`.
 

@@ -19,7 +19,6 @@ from typing import Annotated, Final
 from urllib.parse import urlsplit
 
 from hive.errors import ConfigError, StateError
-from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.trust.capability import CAPABILITY_COUNT_MAX, Capability
 from hive.wire.codec import Array, Flag, Integer, Text, encode
@@ -59,7 +58,6 @@ _Text = Annotated[str, Text(TEXT_BYTES_MAX)]
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Rule(Part):
     """Maps the JWT subjects that match `subject` to agents.
 

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.policy.grants import Grant, Loss
 from hive.policy.table import PolicyTable, overlaps
 from hive.protocol.aggregates.messages import Charge, Namespace, Voucher
@@ -33,7 +32,6 @@ USED_COUNT_MAX: Final = 256
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class _Account(Part):
     org: Identity
     namespace: Namespace
@@ -42,15 +40,17 @@ class _Account(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True, order=True)
 class _Used(Part):
     org: Identity
     at_ms: Number
     voucher: Id
 
+    def __lt__(self, other: _Used) -> bool:
+        """Orders one organisation's vouchers by age."""
+        return (self.at_ms, self.voucher) < (other.at_ms, other.voucher)
+
 
 @record("aggregate-budgets", 1, bytes_max=STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class _Snapshot(Record):
     accounts: Annotated[tuple[_Account, ...], Many(2**20)] = ()
     used: Annotated[tuple[_Used, ...], Many(2**20)] = ()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX, TAG_BYTES_MAX, TAG_COUNT_MAX
 from hive.memory.namespaces import is_namespace
 from hive.policy.grants import LABEL_COUNT_MAX, RHO_MAX, RHO_MIN, RHO_UNITS, Loss
@@ -30,8 +29,7 @@ _SIGNED: Final = Integer(-END_MS, END_MS)
 _Tags = Annotated[tuple[str, ...], Array(Text(TAG_BYTES_MAX), TAG_COUNT_MAX)]
 
 
-@record("aggregate-query", 1, bytes_max=QUERY_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("aggregate-query", 1, bytes_max=QUERY_BYTES_MAX, kw_only=True)
 class Query(Record):
     """What to count. The random `salt` stops readers of the governance log, which holds the query's
     digest, from confirming a guessed query."""
@@ -75,8 +73,7 @@ class Query(Record):
         )
 
 
-@record("aggregate-voucher", 1, bytes_max=1_024)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("aggregate-voucher", 1, bytes_max=1_024, kw_only=True)
 class Voucher(Record):
     """An agent's consent to spend its organisation's budget on one query, once."""
 
@@ -101,7 +98,6 @@ class Voucher(Record):
 
 
 @record("aggregate-charge", 1, bytes_max=2_048)
-@dataclass(frozen=True, slots=True)
 class Charge(Record):
     """A signed voucher."""
 
@@ -115,7 +111,6 @@ class Charge(Record):
 
 
 @record("aggregate-request", 1, bytes_max=QUERY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class AggregateRequest(Record):
     """A query and its charge. After `wait_us` the holder no longer charges the voucher, because the
     answer would arrive too late."""
@@ -126,7 +121,6 @@ class AggregateRequest(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Figures(Part):
     """Noisy counts by label. With probability 0.95, each is within `margin` of the count before
     noise, in which contributions are already bounded."""
@@ -140,7 +134,6 @@ class Figures(Part):
 
 
 @record("aggregate-response", 1, bytes_max=2 * 1024 * 1024)
-@dataclass(frozen=True, slots=True)
 class AggregateResponse(Record):
     """The figures, or else a key of `REASONS`."""
 

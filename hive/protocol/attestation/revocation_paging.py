@@ -30,7 +30,6 @@ _After = Annotated[bytes, Octets(0, DIGEST_BYTES)]
 
 
 @record("want-revocation-page", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class WantRevocationPage(Record):
     """Asks for the ids that follow one."""
 
@@ -38,7 +37,6 @@ class WantRevocationPage(Record):
 
 
 @record("revocation-page", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class RevocationPage(Record):
     """Sorted ids of revocations. `after` is empty in the first page."""
 

@@ -10,7 +10,6 @@ from collections.abc import Iterable
 from typing import Annotated, Final
 
 from hive.errors import ConfigError, StateError
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.entries import (
     CHARTER_BYTES_MAX,
     Certified,
@@ -38,8 +37,7 @@ UPGRADE_ACTION: Final = f"upgrade-to-{NEW_FORMATS}"
 """The action of the charter that `hive upgrade -o` writes. It decides nothing."""
 
 
-@record("governance-charter", 1, bytes_max=CHARTER_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("governance-charter", 1, bytes_max=CHARTER_BYTES_MAX, kw_only=True)
 class Charter(Record):
     """What the root holders sign. `index` and `head` name the last certified entry they saw.
 
@@ -71,7 +69,6 @@ class Charter(Record):
 
 
 @record("governance-signed-charter", 1, bytes_max=2 * CHARTER_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class SignedCharter(Record):
     """A charter with the signatures collected so far."""
 

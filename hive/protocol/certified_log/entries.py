@@ -5,7 +5,6 @@ from __future__ import annotations
 from functools import cached_property, lru_cache
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX, Configuration
 from hive.protocol.fields import Id, Identity, Name, Number
 from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey, verify
@@ -27,7 +26,6 @@ verify_cached: Final = lru_cache(maxsize=4_096)(verify)
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Voter(Part):
     """A voting node. `since_ms` is the start of the node record that it was nominated with."""
 
@@ -53,7 +51,6 @@ class Voter(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class VoterSet(Part):
     """A configuration with the keys of its members."""
 
@@ -66,7 +63,6 @@ class VoterSet(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Command(Part):
     """A request to one application, signed by the node that proposes it.
 
@@ -96,8 +92,7 @@ class Command(Part):
         return digest("hive/command-content", content)
 
 
-@record("governance-entry", 1, bytes_max=ENTRY_BYTES_MAX)
-@dataclass(frozen=True)
+@record("governance-entry", 1, bytes_max=ENTRY_BYTES_MAX, slots=False)
 class Entry(Record):
     """One position of the hash chain. Each reset starts a new generation; indexes continue."""
 
@@ -128,7 +123,6 @@ class Entry(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Endorsement(Part):
     """One signature of a certificate. `voter` is a peer id, and empty for a root key."""
 
@@ -138,7 +132,6 @@ class Endorsement(Part):
 
 
 @record("governance-certified", 1, bytes_max=ENTRY_BYTES_MAX + 8_192)
-@dataclass(frozen=True, slots=True)
 class Certified(Record):
     """An entry with the signatures of a quorum, or of the root keys if it holds a charter."""
 

@@ -11,7 +11,6 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.errors import DamagedMetadata, MalformedFrame, ProtocolViolation, StoreError
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.application import Application, Applied, Outcome
 from hive.protocol.certified_log.certificates import verify_certificate
 from hive.protocol.certified_log.charter import Charter, SignedCharter
@@ -34,21 +33,18 @@ _NO_VOTERS: Final = VoterSet(Configuration(), ())
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class _State(Part):
     application: Name
     state: Annotated[bytes, Octets(1, STATE_BYTES_MAX)]
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class _Seen(Part):
     command: Id
     index: Number
 
 
 @record("governance-snapshot", 1, bytes_max=STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Snapshot(Record):
     """All replicated state between two entries."""
 
@@ -62,7 +58,6 @@ class Snapshot(Record):
 
 
 @record("governance-position", 1, bytes_max=1024 * 1024)
-@dataclass(frozen=True, slots=True)
 class Position(Record):
     """Which part of the log this node holds."""
 
@@ -78,7 +73,6 @@ class Position(Record):
 
 
 @record("governance-upgraded-position", 1, bytes_max=Position.BODY_BYTES_MAX + 64)
-@dataclass(frozen=True, slots=True)
 class _UpgradedPosition(Record):
     """Stored in place of `Position`, so that a release too old for the log refuses the store."""
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.application import (
     Application,
     Applied,
@@ -32,7 +31,6 @@ REPORT_COUNT_MAX: Final = 64
 
 
 @record("governance-members", 1, bytes_max=STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Roster(Record):
     """Nodes and revocation ids: the additions of a command, or all of them in a snapshot."""
 

@@ -12,7 +12,6 @@ from enum import Enum
 from typing import Annotated, Final, TypeAlias
 
 from hive.errors import ConfigError
-from hive.lazy_dataclass import dataclass
 from hive.wire.codec import INTEGER_MAX, Array, Integer, Octets
 from hive.wire.ids import PEER_ID_BYTES, PeerId
 from hive.wire.schema import Part, part
@@ -39,7 +38,6 @@ def quorum_size(count: int, faults: int) -> int:
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Configuration(Part):
     """Who votes. While `outgoing` is not empty, every decision needs a quorum of both sets."""
 

@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.errors import LocalError
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.application import Application, Applied, Proposer, Validation
 from hive.protocol.certified_log.charter import VOTERS, Charter, SignedCharter, verify_charter
 from hive.protocol.certified_log.entries import CHARTER_BYTES_MAX, Command, Issuers, Voter, VoterSet
@@ -26,7 +25,6 @@ ROOT_NEWS_MS: Final = 30 * DAY_MS
 
 
 @record("governance-target", 1, bytes_max=CHARTER_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Target(Record):
     """The voters and freshness issuers that the root's holders decided on at entry `index`."""
 
@@ -37,7 +35,6 @@ class Target(Record):
 
 
 @record("governance-voter-key", 1, bytes_max=1_024)
-@dataclass(frozen=True, slots=True)
 class VoterKey(Record):
     """A voter's keys after it rotated them."""
 

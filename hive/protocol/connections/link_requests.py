@@ -35,7 +35,6 @@ LINGER_US: Final = 2 * SECOND_US
 
 
 @record("link-request", 1, bytes_max=REQUEST_BYTES_MAX + 64)
-@dataclass(frozen=True, slots=True)
 class LinkRequest(Record):
     """A request for the receiver itself, which never passes it on."""
 
@@ -46,7 +45,6 @@ class LinkRequest(Record):
 
 
 @record("link-answer", 1, bytes_max=ANSWER_BYTES_MAX + 64)
-@dataclass(frozen=True, slots=True)
 class LinkAnswer(Record):
     """The answer to a `LinkRequest`. Its payload is empty if the receiver declined."""
 

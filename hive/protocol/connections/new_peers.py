@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Annotated
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.connections.metering import Metering
 from hive.protocol.core import Core, Effects
@@ -24,7 +23,6 @@ if TYPE_CHECKING:
 
 
 @record("catch-up-notice", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class CatchUpNotice(Record):
     """Sent on each new link during the first catch-up, and once more when that ends."""
 

@@ -8,7 +8,6 @@ versions must elect the same super-peers. Its neighbours link to other cells the
 
 from __future__ import annotations
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.wire.clock import Now
@@ -17,7 +16,6 @@ from hive.wire.schema import Record, record
 
 
 @record("strict-interest", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class StrictInterest(Record):
     """The sender subscribes to nothing on behalf of others, for as long as this link lasts."""
 

@@ -44,14 +44,12 @@ PEER_COUNT_MAX: Final = 4_096
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class _Org(Part):
     name: Name
     id: Id
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class _BranchPolicy(Part):
     index: Number
     """The entry that activated it, or 0 if that is not after the fork."""
@@ -72,7 +70,6 @@ class _BranchPolicy(Part):
 
 
 @record("governance-other-branch", 1, bytes_max=STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class OtherBranch(Record):
     """An index at which the logs differ, and the other log's newest policy of each namespace."""
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final, TypeAlias
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol import labels
 from hive.protocol.certified_log.charter import SignedCharter
 from hive.protocol.certified_log.entries import (
@@ -29,7 +28,6 @@ _Flag = Annotated[bool, Flag()]
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Slot(Part):
     """An uncertified entry, with the trust records that a voter needs to validate it."""
 
@@ -41,7 +39,6 @@ class Slot(Part):
 
 
 @record("gov-request-vote", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class RequestVote(Record):
     """Raft's vote request. `is_transfer` means that the leader asked for this election, so
     followers answer although they have a live leader."""
@@ -55,7 +52,6 @@ class RequestVote(Record):
 
 
 @record("gov-vote", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class Vote(Record):
     """The answer to `RequestVote`."""
 
@@ -66,7 +62,6 @@ class Vote(Record):
 
 
 @record("gov-append", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Append(Record):
     """Entries that follow (`index`, `hash`) in the leader's log. Without any it is a heartbeat."""
 
@@ -79,7 +74,6 @@ class Append(Record):
 
 
 @record("gov-accepted", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class Accepted(Record):
     """The sender durably holds the log up to this entry."""
 
@@ -90,7 +84,6 @@ class Accepted(Record):
 
 
 @record("gov-timeout-now", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class TimeoutNow(Record):
     """The leader hands over: the receiver campaigns at once."""
 
@@ -99,7 +92,6 @@ class TimeoutNow(Record):
 
 
 @record("gov-endorse", 1, bytes_max=256)
-@dataclass(frozen=True, slots=True)
 class Endorse(Record):
     """A voter's signature over a committed entry."""
 
@@ -111,7 +103,6 @@ class Endorse(Record):
 
 
 @record(labels.SUBMIT, 1, bytes_max=PAYLOAD_BYTES_MAX + 512)
-@dataclass(frozen=True, slots=True)
 class Submit(Record):
     """A proposal, sent to every voter."""
 
@@ -119,7 +110,6 @@ class Submit(Record):
 
 
 @record("gov-rejected", 1, bytes_max=4_096)
-@dataclass(frozen=True, slots=True)
 class Rejected(Record):
     """A voter found a proposal invalid."""
 
@@ -128,7 +118,6 @@ class Rejected(Record):
 
 
 @record(labels.READ, 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class Read(Record):
     """Asks a voter for its read index."""
 
@@ -136,7 +125,6 @@ class Read(Record):
 
 
 @record("gov-read-reply", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class ReadReply(Record):
     """The sender has signed no entry above `index`."""
 
@@ -147,7 +135,6 @@ class ReadReply(Record):
 
 
 @record(labels.WANT_CLOSE, 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class WantClose(Record):
     """Asks the leader to move the frontier of an idle log past a time."""
 
@@ -158,7 +145,6 @@ class WantClose(Record):
 
 
 @record("gov-update", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Update(Record):
     """The sender's position, with any entries and newest charter that the receiver may lack."""
 
@@ -169,7 +155,6 @@ class Update(Record):
 
 
 @record(labels.FETCH, 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class Fetch(Record):
     """Asks for the entries after `index`, or for those before it, newest first."""
 
@@ -179,7 +164,6 @@ class Fetch(Record):
 
 
 @record("gov-snapshot", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class InstallSnapshot(Record):
     """A snapshot, the entry that holds its digest, and the voter changes up to that entry."""
 

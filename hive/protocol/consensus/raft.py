@@ -20,7 +20,6 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.entries import Entry
 from hive.protocol.certified_log.quorum import Configuration
 from hive.protocol.consensus.messages import (
@@ -57,7 +56,6 @@ class Role(Enum):
 
 
 @record("governance-raft", 1, bytes_max=2 * FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class HardState(Record):
     """What a voter must remember across a crash."""
 

@@ -7,7 +7,6 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.policy.regions import admits
 from hive.protocol.certified_log.application import Application, Applied, Validation
 from hive.protocol.certified_log.entries import Command
@@ -27,7 +26,6 @@ _peer_id: Final = lru_cache(maxsize=1_024)(peer_id)  # each frame needs those of
 
 
 @record(LEASE, 1, bytes_max=8_192)
-@dataclass(frozen=True, slots=True)
 class Lease(Record):
     """It lasts until the log replaces it. In a command, `term` is that of the lease to replace."""
 
@@ -46,7 +44,6 @@ class Lease(Record):
 
 
 @record("orderer-leases", 1, bytes_max=STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class _Snapshot(Record):
     leases: Annotated[tuple[Lease, ...], Many(2**20)]
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.coordination.table import (
     ENTRY_BYTES,
     KEY_BYTES,
@@ -57,7 +56,6 @@ class Step(IntEnum):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Change(Part):
     key: Annotated[bytes, Octets(KEY_BYTES, KEY_BYTES)]
     expected: Number = 0
@@ -68,7 +66,6 @@ class Change(Part):
 
 
 @record("order-request", 1, bytes_max=_FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class OrderRequest(Record):
     """A `LOCK` and the `SWAP` or `UNLOCK` that ends it have the same nonce."""
 
@@ -88,7 +85,6 @@ def handover_request(prefix: str, term: int) -> OrderRequest:
 
 
 @record("order-reply", 1, bytes_max=_FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class OrderReply(Record):
     """The entry of each key after the request."""
 
@@ -99,14 +95,12 @@ class OrderReply(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class TablePage(Part):
     number: Annotated[int, Integer(0, PAGE_COUNT - 1)]
     entries: Annotated[bytes, Octets(0, PAGE_ENTRY_COUNT_MAX * ENTRY_BYTES)]
 
 
 @record("order-replicate", 1, bytes_max=_FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Replicate(Record):
     """One part of a transfer. The receiver stores all parts at once, after the last."""
 
@@ -127,7 +121,6 @@ class Replicate(Record):
 
 
 @record("order-replicated", 1, bytes_max=2_048)
-@dataclass(frozen=True, slots=True)
 class Replicated(Record):
     """Answers `Replicate`. Unless it refuses, `next_part` 0 says that the transfer is stored."""
 

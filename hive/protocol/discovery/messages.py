@@ -16,7 +16,6 @@ from collections.abc import Sequence
 from typing import Annotated, ClassVar, TypeAlias
 
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.contact import POINTER_BYTES_MAX, POINTER_BYTES_MIN
 from hive.protocol.discovery.records import KEY_BYTES
 from hive.protocol.peer_records import SignedRecord
@@ -35,7 +34,6 @@ Pointers = Annotated[
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Ping(Part):
     """Checks that a peer still answers."""
 
@@ -44,7 +42,6 @@ class Ping(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Pong(Part):
     """The reply to `Ping`."""
 
@@ -53,7 +50,6 @@ class Pong(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Find(Part):
     """Requests the contacts nearest to `target` (FIND_NODE), omitting the first `skip`."""
 
@@ -64,7 +60,6 @@ class Find(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Found(Part):
     """The reply to `Find`: pointers in strictly increasing distance from the target."""
 
@@ -75,7 +70,6 @@ class Found(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Read(Part):
     """Requests the records under `key` and the contacts nearest to it (FIND_VALUE)."""
 
@@ -87,7 +81,6 @@ class Read(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Records(Part):
     """The reply to `Read`: records, and as many pointers as still fit."""
 
@@ -100,7 +93,6 @@ class Records(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Store(Part):
     """Asks the receiver to store a record."""
 
@@ -110,7 +102,6 @@ class Store(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Stored(Part):
     """The reply to `Store`. `verdict` is a `StoreVerdict`."""
 

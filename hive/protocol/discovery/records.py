@@ -25,7 +25,6 @@ KEY_BYTES = PEER_ID_BYTES
 
 
 @record("provider", 1, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class ProviderRecord(Record):
     """A peer's claim to serve a namespace until `not_after` (wall-clock microseconds)."""
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 from hive.batches import batched
-from hive.lazy_dataclass import dataclass
 from hive.protocol import labels
 from hive.protocol.labels import FLOW_LABELS
 from hive.wire.codec import Array, Integer, Octets, Text
@@ -36,7 +35,6 @@ _Walk = Annotated[int, Integer(0, WALK_HOPS_MAX)]
 
 
 @record(labels.IHAVE, 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class IHave(Record):
     """A digest: ids of one namespace that the sender has verified, each with its hop count."""
 
@@ -46,7 +44,6 @@ class IHave(Record):
 
 
 @record("graft", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Graft(Record):
     """Makes the edge eager for a namespace, and requests announced payloads that are missing."""
 
@@ -55,7 +52,6 @@ class Graft(Record):
 
 
 @record("prune", 1, bytes_max=512)
-@dataclass(frozen=True, slots=True)
 class Prune(Record):
     """Undoes the sender's graft for a namespace, or else refuses the receiver's."""
 
@@ -63,7 +59,6 @@ class Prune(Record):
 
 
 @record(labels.CREDIT, 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Credit(Record):
     """The envelope bytes of the pushes taken from a link, and the time wanted between batches."""
 
@@ -72,7 +67,6 @@ class Credit(Record):
 
 
 @record(labels.SENT, 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Sent(Record):
     """The last `CancelPushes` handled, the envelope bytes pushed on this link, and the number of
     payloads that wait for credit."""
@@ -83,7 +77,6 @@ class Sent(Record):
 
 
 @record(labels.CANCEL_PUSHES, 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class CancelPushes(Record):
     """Asks that these ids be announced instead of pushed. It is answered by `Sent`."""
 
@@ -92,7 +85,6 @@ class CancelPushes(Record):
 
 
 @record(labels.WANT_PUSHES, 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class WantPushes(Record):
     """Requests announced payloads. Unlike `Graft`, it leaves the edge lazy."""
 
@@ -100,7 +92,6 @@ class WantPushes(Record):
 
 
 @record("view-join", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Join(Record):
     """A newcomer asks to become a neighbour, and to be announced to others by random walks."""
 
@@ -108,7 +99,6 @@ class Join(Record):
 
 
 @record("view-walk", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class ForwardJoin(Record):
     """A newcomer's random walk."""
 
@@ -118,7 +108,6 @@ class ForwardJoin(Record):
 
 
 @record("view-neighbour", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Neighbour(Record):
     """Asks to become neighbours. `urgency`: 0 as an outlook, 1 normal, 2 the sender has too few."""
 
@@ -127,7 +116,6 @@ class Neighbour(Record):
 
 
 @record("view-reply", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class NeighbourReply(Record):
     """Accepts or declines a `Join` or `Neighbour` request."""
 
@@ -136,7 +124,6 @@ class NeighbourReply(Record):
 
 
 @record("view-part", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Disconnect(Record):
     """The sender removed the receiver from its view, but is still alive."""
 
@@ -144,7 +131,6 @@ class Disconnect(Record):
 
 
 @record("view-shuffle", 1, bytes_max=1_024)
-@dataclass(frozen=True, slots=True)
 class Shuffle(Record):
     """A sample of the origin's views on a random walk. The last node replies with its own."""
 
@@ -155,7 +141,6 @@ class Shuffle(Record):
 
 
 @record("view-shuffled", 1, bytes_max=1_024)
-@dataclass(frozen=True, slots=True)
 class ShuffleReply(Record):
     """The answer to a shuffle."""
 

@@ -19,7 +19,6 @@ from functools import cache, partial
 from itertools import islice
 from typing import Annotated, Final, NamedTuple
 
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head, Held
 from hive.memory.durability import LMDB, Copy, shortfall
 from hive.memory.proofs.storage_receipts import ID, PAGE_COUNT, Ids, StorageReceipt
@@ -55,7 +54,6 @@ CATCH_UP_US: Final = 3 * SECOND_US
 
 
 @record("want-log-heads", 1, bytes_max=16_384)
-@dataclass(frozen=True, slots=True)
 class WantLogHeads(Record):
     """Asks for the last synced delta of some of the sender's logs."""
 
@@ -63,7 +61,6 @@ class WantLogHeads(Record):
 
 
 @record("log-heads", 1, bytes_max=16_384)
-@dataclass(frozen=True, slots=True)
 class LogHeads(Record):
     """The answer to `WantLogHeads`: the head ids of those logs that the sender has."""
 

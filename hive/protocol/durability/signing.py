@@ -34,7 +34,6 @@ _BACKEND: Final = Fields((Text(NAME_BYTES_MAX), Text(NAME_BYTES_MAX)))
 
 
 @record("want-storage-receipt", 1, bytes_max=16_384)
-@dataclass(frozen=True, slots=True)
 class WantReceipt(Record):
     """Asks for a receipt from each backend, as soon as it has all of these deltas."""
 
@@ -43,7 +42,6 @@ class WantReceipt(Record):
 
 
 @record("not-subscribed", 1, bytes_max=512)
-@dataclass(frozen=True, slots=True)
 class NotSubscribed(Record):
     """The sender does not replicate the namespace, so forgets would not reach a copy there."""
 
@@ -51,7 +49,6 @@ class NotSubscribed(Record):
 
 
 @record("storage-backends", 1, bytes_max=4_096)
-@dataclass(frozen=True, slots=True)
 class Backends(Record):
     """The name and zone of the sender's backends other than LMDB."""
 

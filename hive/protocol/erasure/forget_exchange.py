@@ -63,7 +63,6 @@ _REPEATS: Final = Delays(SECOND_US, 600 * SECOND_US)
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class LogRange(Part):
     """The positions `first` to `last` of one log."""
 
@@ -83,7 +82,6 @@ _Ranges = Annotated[tuple[LogRange, ...], Many(RANGE_COUNT_MAX)]
 
 
 @record("forgets-held", 1, bytes_max=128 * 1_024)
-@dataclass(frozen=True, slots=True)
 class ForgetsHeld(Record):
     """The sender has forgets in these ranges."""
 
@@ -91,7 +89,6 @@ class ForgetsHeld(Record):
 
 
 @record("forgets-owed", 1, bytes_max=128 * 1_024)
-@dataclass(frozen=True, slots=True)
 class ForgetsOwed(Record):
     """Like `ForgetsHeld`, for logs that the sender will not replicate to the receiver."""
 
@@ -99,7 +96,6 @@ class ForgetsOwed(Record):
 
 
 @record("want-forgets", 1, bytes_max=128 * 1_024)
-@dataclass(frozen=True, slots=True)
 class WantForgets(Record):
     """Requests the forgets in these ranges. Without ranges, it asks for all announcements again."""
 
@@ -107,7 +103,6 @@ class WantForgets(Record):
 
 
 @record("forgets", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Forgets(Record):
     """Untrusted envelopes of all forgets that the sender has in these ranges."""
 

@@ -24,7 +24,6 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.batches import batched
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.log import Held, State
@@ -49,7 +48,6 @@ RETRY_US: Final = SECOND_US
 
 
 @record("already-erased", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class AlreadyErased(Record):
     """The sender erased these deltas, although no forget that binds them today names them."""
 

@@ -57,7 +57,6 @@ class Progress(IntEnum):
 
 
 @record("erasure-receipt", 1, bytes_max=256)
-@dataclass(frozen=True, slots=True)
 class ErasureReceipt(Record):
     """At `at_ms`, the store and indexes of `node` had no trace of the body of `target`."""
 
@@ -73,7 +72,6 @@ class ErasureReceipt(Record):
 
 
 @record("erasure-query", 1, bytes_max=512)
-@dataclass(frozen=True, slots=True)
 class ErasureQuery(Record):
     """Asks a holder for its progress."""
 
@@ -82,7 +80,6 @@ class ErasureQuery(Record):
 
 
 @record("erasure-report", 1, bytes_max=256)
-@dataclass(frozen=True, slots=True)
 class ErasureReport(Record):
     """The answer. With `ERASED` it carries the time and signature of the sender's receipt.
 

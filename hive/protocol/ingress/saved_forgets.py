@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.machine import Token
@@ -26,7 +25,6 @@ _RETRIES: Final = Delays(SECOND_US, 16 * SECOND_US)
 
 
 @record("early-forget", 1, bytes_max=DELTA_BYTES_MAX + 1_024)
-@dataclass(frozen=True, slots=True)
 class SavedForget(Record):
     """A verified forget, with the rights that its signer was found to have.
 

@@ -12,7 +12,6 @@ from enum import IntEnum
 from typing import Annotated, Final, TypeAlias
 
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.wire import merkle
 from hive.wire.codec import Array, Integer, Octets, decode_typed, is_canonical
 from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, Digest, PeerId
@@ -57,7 +56,6 @@ _STATED_STANDING = Integer(Standing.ALIVE, Standing.LEFT)
 
 
 @record("statement", 2, bytes_max=160)
-@dataclass(frozen=True, slots=True)
 class Statement(Record):
     """`author` asserts that `subject` is in state `standing` at `incarnation`, in group `scope`.
 
@@ -85,7 +83,6 @@ class Statement(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Signed(Part):
     """A statement as sent: its fields, the signature over its batch and its Merkle path."""
 
@@ -127,7 +124,6 @@ class Signed(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Entry(Part):
     """One member in a `Summary`: its highest verified incarnation and its state."""
 
@@ -137,7 +133,6 @@ class Entry(Part):
 
 
 @record("ping", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Ping(Record):
     """A probe. `incarnation_known` is the receiver's incarnation as the sender knows it."""
 
@@ -147,7 +142,6 @@ class Ping(Record):
 
 
 @record("ping_request", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class PingRequest(Record):
     """Asks the receiver to ping `subject` and report the result to the sender."""
 
@@ -156,7 +150,6 @@ class PingRequest(Record):
 
 
 @record("ack", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Ack(Record):
     """Reports that `subject` answered: either the sender, or the target of its indirect ping."""
 
@@ -167,7 +160,6 @@ class Ack(Record):
 
 
 @record("nack", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Nack(Record):
     """Reports that `subject` did not answer an indirect ping. May carry the sender's suspicion."""
 
@@ -177,7 +169,6 @@ class Nack(Record):
 
 
 @record("gossip", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Gossip(Record):
     """Carries statements without a probe."""
 
@@ -185,7 +176,6 @@ class Gossip(Record):
 
 
 @record("digest_offer", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class DigestOffer(Record):
     """The digest of the sender's view. A receiver with the same digest does not reply."""
 
@@ -193,7 +183,6 @@ class DigestOffer(Record):
 
 
 @record("buckets", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Buckets(Record):
     """The reply to a differing offer: `BUCKETS` short digests, by the peer id's first five bits."""
 
@@ -201,7 +190,6 @@ class Buckets(Record):
 
 
 @record("summary", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Summary(Record):
     """The sender's entries for peer ids from `low` to `high`, inclusive."""
 
@@ -211,7 +199,6 @@ class Summary(Record):
 
 
 @record("pull", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Pull(Record):
     """Requests the receiver's signed statements about these peers."""
 

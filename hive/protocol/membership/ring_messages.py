@@ -9,7 +9,6 @@ from __future__ import annotations
 from typing import Annotated, Final, TypeAlias
 
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.protocol.membership.messages import PAYLOAD_BYTES_MAX
 from hive.protocol.state.place import Level
 from hive.wire.codec import Array, Integer, Octets
@@ -27,7 +26,6 @@ _TOKENS = Array(Octets(TOKEN_BYTES, TOKEN_BYTES), TOKENS_MAX)
 
 
 @record("speakers_wanted", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class SpeakersWanted(Record):
     """Asks who represents the receiver's cell (level `CLUSTER`) or cluster (level `REGION`)."""
 
@@ -35,7 +33,6 @@ class SpeakersWanted(Record):
 
 
 @record("speakers", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Speakers(Record):
     """The representatives of the sender's group. Only a hint: each needs a verified record."""
 
@@ -44,7 +41,6 @@ class Speakers(Record):
 
 
 @record("outline", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Outline(Record):
     """A summary of the sender's cell for the cluster ring, or of its cluster for the region ring.
 
@@ -61,7 +57,6 @@ class Outline(Record):
 
 
 @record("interest_told", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class InterestTold(Record):
     """A member's namespace interests, sent only to the super-peers of its cell."""
 

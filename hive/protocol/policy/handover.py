@@ -63,7 +63,6 @@ _Namespace = Annotated[str, Text(NAMESPACE_BYTES_MAX)]
 
 
 @record("handover-offer", 1, bytes_max=8_192)
-@dataclass(frozen=True, slots=True)
 class Offer(Record):
     """Ids that the sender is about to erase, each with a flag: the sender has the body."""
 
@@ -77,7 +76,6 @@ class Offer(Record):
 
 
 @record("handover-missing", 1, bytes_max=1_024)
-@dataclass(frozen=True, slots=True)
 class Missing(Record):
     """The positions in an offer that are not on the holder's disk."""
 

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.wire.codec import Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES
@@ -25,7 +24,6 @@ _SCRUBBED_META: Final = "held-write-drops-scrubbed"
 
 
 @record("held-write-outcome", 1, bytes_max=2 * NOTE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class HeldOutcome(Record):
     """How a held write ended, unless it was simply written. It contains nothing of the drafts."""
 
@@ -49,7 +47,6 @@ class HeldOutcome(Record):
 
 
 @record("held-write-drops", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Drops(Record):
     """The number of the last drop, and of the last one that erasure receipts must wait for."""
 

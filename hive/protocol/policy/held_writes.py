@@ -63,7 +63,6 @@ _SLOTS: Final = tuple(f"{SLOT_PREFIX}{number}" for number in range(HELD_COUNT_MA
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class HeldDraft(Part):
     """A draft in its stored form."""
 
@@ -85,7 +84,6 @@ class HeldDraft(Part):
 
 
 @record("held-write", 1, bytes_max=2 * CONTENT_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class HeldWrite(Record, Command):
     """A write that waits for approval. As a command, it is stored before it is proposed.
 
@@ -101,7 +99,6 @@ class HeldWrite(Record, Command):
 
 
 @record("held-write", 2, bytes_max=2 * CONTENT_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class HeldWriteV2(HeldWrite):
     """Adds when the client's call began, and the `OnConflict` of each of the proposal's writes."""
 
@@ -140,7 +137,6 @@ class Waiting:
 
 
 @record("want-pending-content", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class WantContent(Record, Command):
     """Asks for the content of a pending write, as a command and as a frame."""
 
@@ -148,7 +144,6 @@ class WantContent(Record, Command):
 
 
 @record("pending-content", 1, bytes_max=2 * CONTENT_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class PendingContent(Record, Answer):
     """The drafts of a pending write; empty if they are unavailable."""
 

@@ -36,8 +36,7 @@ _PREFIX: Final = "queued-write/"
 _ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 
 
-@record("queued-write", 1, bytes_max=BODY_BYTES_MAX + 8 * NOTE_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("queued-write", 1, bytes_max=BODY_BYTES_MAX + 8 * NOTE_BYTES_MAX, kw_only=True)
 class QueuedWrite(Record):
     """One draft in the outbox."""
 

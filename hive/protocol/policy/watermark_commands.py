@@ -15,7 +15,6 @@ from collections.abc import Iterator
 from itertools import chain, islice
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.policy.actions import Action
 from hive.policy.approvals import Approvals
 from hive.policy.table import overlaps
@@ -45,7 +44,6 @@ OPEN_MS_MAX: Final = 600_000
 
 
 @record("policy-heads", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class HeadReport(Record):
     """The payload of both commands. `epoch` names the watermark; closing ignores the root."""
 
@@ -54,14 +52,12 @@ class HeadReport(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class _Kept(Part):
     watermark: Watermark
     branches: Annotated[tuple[Branch, ...], Many(2**20)]
 
 
 @record("policy-cuts", 1, bytes_max=STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class _Snapshot(Record):
     watermarks: Annotated[tuple[_Kept, ...], Many(2**20)] = ()
 

@@ -14,7 +14,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.entries import Entry, Voter, VoterSet
 from hive.protocol.certified_log.quorum import Change, Configuration
 from hive.protocol.consensus.messages import Slot
@@ -36,7 +35,6 @@ _TIMERS: Final = GovernanceConfig(heartbeat_us=HEARTBEAT_US, election_us=9 * SEC
 
 
 @record("pool-state", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class PoolState(Record):
     """What a node stores before it sends anything that depends on it."""
 

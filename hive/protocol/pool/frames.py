@@ -23,7 +23,6 @@ PART_BYTES: Final = 256 * 1024
 
 
 @record("pool-frame", 1, bytes_max=PART_BYTES + 64)
-@dataclass(frozen=True, slots=True)
 class PoolFrame(Record):
     """One part of a message. The parts of one message are consecutive."""
 
@@ -36,7 +35,6 @@ class PoolFrame(Record):
 
 
 @record("pool-none", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class NoPool(Record):
     """The sender runs without `http_pool`."""
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.entries import Entry, Voter, VoterSet
 from hive.protocol.fields import Id, Name, Number
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
@@ -38,7 +37,6 @@ class Phase(IntEnum):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Trait(Part):
     """Something that changes a node's answers, such as its region or a setting."""
 
@@ -47,7 +45,6 @@ class Trait(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Committed(Part):
     """The last committed entry of a pool's log, and the members at that entry."""
 
@@ -56,7 +53,6 @@ class Committed(Part):
 
 
 @record("pool-hello", 1, bytes_max=65_536)
-@dataclass(frozen=True, slots=True)
 class Hello(Record):
     """A node's state, sent to every standby twice a second."""
 
@@ -78,7 +74,6 @@ class Hello(Record):
 
 
 @record("pool-disk-trouble", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class DiskTrouble(Record):
     """Sent twice a second by a node whose commits have lately been slow, or have failed."""
 
@@ -87,7 +82,6 @@ class DiskTrouble(Record):
 
 
 @record("pool-settings", 1, bytes_max=MESSAGE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Settings(Record):
     """Those of the sender's settings that the primary needs for a write."""
 
@@ -103,7 +97,6 @@ class Settings(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class RowPosition(Part):
     """A row of one node's store, with the epoch that reveals a revert of that store."""
 
@@ -112,7 +105,6 @@ class RowPosition(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class TableEntry(Part):
     """Of two entries with one key, the one with the higher `version` counts."""
 
@@ -125,7 +117,6 @@ class TableEntry(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class ClaimName(Part):
     namespace: Annotated[str, Text(1_024)]
     name: Annotated[str, Text(4_096)]
@@ -133,7 +124,6 @@ class ClaimName(Part):
 
 
 @record("pool-fetch", 1, bytes_max=256)
-@dataclass(frozen=True, slots=True)
 class Fetch(Record):
     """Confirms that the sender has stored all up to these positions, and asks for what follows."""
 
@@ -146,7 +136,6 @@ class Fetch(Record):
 
 
 @record("pool-last-takeover", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class LastTakeover(Record):
     """Precedes a `Fetch`. The sender wants no batch that was staged before this term."""
 
@@ -155,7 +144,6 @@ class LastTakeover(Record):
 
 
 @record("pool-fetched", 1, bytes_max=MESSAGE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Fetched(Record):
     term: Number
     position: RowPosition
@@ -174,13 +162,11 @@ class Fetched(Record):
 
 
 @record("pool-want-deltas", 1, bytes_max=32_768)
-@dataclass(frozen=True, slots=True)
 class WantDeltas(Record):
     ids: _Ids
 
 
 @record("pool-deltas", 1, bytes_max=MESSAGE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class PoolDeltas(Record):
     count: Number
     """How many of the ids this answers. A delta that is gone or damaged is left out."""
@@ -191,7 +177,6 @@ class PoolDeltas(Record):
 
 
 @record("pool-staged", 1, bytes_max=MESSAGE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class StagedBatch(Record):
     """The value of a table entry: deltas of one log that the primary is about to store."""
 
@@ -203,7 +188,6 @@ class StagedBatch(Record):
 
 
 @record("pool-locate", 1, bytes_max=32_768)
-@dataclass(frozen=True, slots=True)
 class Locate(Record):
     """Asks which of the sender's deltas the receiver had by a row of its own store."""
 
@@ -212,7 +196,6 @@ class Locate(Record):
 
 
 @record("pool-located", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class Located(Record):
     count: Number
     """It had this many of the first ids."""
@@ -221,7 +204,6 @@ class Located(Record):
 
 
 @record("pool-spread", 1, bytes_max=MESSAGE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Spread(Record):
     """Asks for a confirmation of what an operator has changed on the sender."""
 
@@ -233,7 +215,6 @@ class Spread(Record):
 
 
 @record("pool-spread-done", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class SpreadDone(Record):
     pass
 
@@ -250,7 +231,6 @@ class Outcome(IntEnum):
 
 
 @record("pool-call", 1, bytes_max=MESSAGE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class ForwardedCall(Record):
     term: Number
     agent: Id
@@ -262,7 +242,6 @@ class ForwardedCall(Record):
 
 
 @record("pool-result", 1, bytes_max=MESSAGE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class CallResult(Record):
     outcome: Annotated[int, Integer(0, int(max(Outcome)))]
     response: _Blob = b""

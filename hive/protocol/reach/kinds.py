@@ -7,7 +7,6 @@ from dataclasses import asdict, replace
 from typing import Annotated, Any, Final
 
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.bodies import KEY_BYTES_MAX, NAME_TEXT_BYTES_MAX, TEXT_BYTES_MAX
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import CONDITION_COUNT_MAX, PATH_BYTES, Clause, Condition, Group
@@ -37,8 +36,7 @@ def unpack_time(packed: tuple[int, ...]) -> int | None:
     return packed[0] if packed else None
 
 
-@record("recall", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("recall", 1, bytes_max=PAYLOAD_BYTES_MAX, kw_only=True)
 class RecallQuestion(Record):
     """Asks for the memories that best match a text."""
 
@@ -94,8 +92,7 @@ class RecallQuestion(Record):
         )
 
 
-@record("recall-where", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("recall-where", 1, bytes_max=PAYLOAD_BYTES_MAX, kw_only=True)
 class WhereQuestion(RecallQuestion):
     """A recall that filters by metadata or key."""
 
@@ -125,8 +122,7 @@ class WhereQuestion(RecallQuestion):
         return replace(plain, where=self.clauses(), key_prefix=self.key_prefix)
 
 
-@record("recall-or", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("recall-or", 1, bytes_max=PAYLOAD_BYTES_MAX, kw_only=True)
 class OrQuestion(WhereQuestion):
     """A recall whose filter has `$or`. Nodes that do not know this kind answer `unsupported`."""
 
@@ -183,8 +179,7 @@ def _unpacked(packed: _Packed) -> Condition:
     return replace(condition, low=b"", elements_path=condition.low)
 
 
-@record("graph", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("graph", 1, bytes_max=PAYLOAD_BYTES_MAX, kw_only=True)
 class GraphQuestion(Record):
     """Asks for the graph statements needed to answer `lookups`; see `hive.graph.query.partial`."""
 

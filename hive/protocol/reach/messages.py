@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Container
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.memory.namespaces import prefixes_of
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text, encode
@@ -69,7 +68,6 @@ def parent_in(prefixes: Container[str], prefix: str) -> str:
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Request(Part):
     """What the agent signs."""
 
@@ -84,7 +82,6 @@ class Request(Part):
 
 
 @record("question", 1, bytes_max=1_024 * 1_024)
-@dataclass(frozen=True, slots=True)
 class Question(Record):
     """Asks about the namespaces whose longest prefix in `selection` is marked true."""
 
@@ -97,7 +94,6 @@ class Question(Record):
 
 
 @record("answer", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Response(Record):
     """A reason code for each prefix, and the signed deltas that were found, best first."""
 

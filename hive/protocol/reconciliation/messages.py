@@ -10,7 +10,6 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.protocol import labels
 from hive.protocol.messages import WantDeltas
 from hive.protocol.settings.reconciliation import BUCKET_COUNT_MAX, HEAD_COUNT_MAX, SYMBOL_COUNT_MAX
@@ -44,7 +43,6 @@ _Steps = Annotated[tuple[int, ...], Array(Integer(), BUCKET_COUNT_MAX)]
 
 
 @record("rc-probe", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Probe(Record):
     """Opens a session with the digest of all the sender's data that the receiver may hold."""
 
@@ -53,7 +51,6 @@ class Probe(Record):
 
 
 @record("rc-same", 1, bytes_max=32)
-@dataclass(frozen=True, slots=True)
 class Same(Record):
     """Ends the session because there is nothing to exchange. `is_equal`: the roots matched."""
 
@@ -62,7 +59,6 @@ class Same(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Root(Part):
     """The session digests of one namespace's heads and of its (id, state) pairs."""
 
@@ -72,7 +68,6 @@ class Root(Part):
 
 
 @record("rc-roots", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Roots(Record):
     """The responder's salt, and a sorted page of its namespaces after `after`."""
 
@@ -84,7 +79,6 @@ class Roots(Record):
 
 
 @record("rc-want-roots", 1, bytes_max=512)
-@dataclass(frozen=True, slots=True)
 class WantRoots(Record):
     """Requests the page of `Roots` after `after`."""
 
@@ -93,7 +87,6 @@ class WantRoots(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class NameRange(Part):
     """The session digest of the namespaces after the previous range, up to and including `last`."""
 
@@ -102,7 +95,6 @@ class NameRange(Part):
 
 
 @record("rc-skip-roots", 1, bytes_max=64 * 1_024)
-@dataclass(frozen=True, slots=True)
 class SkipRoots(Record):
     """Like `WantRoots`, but the page starts after the leading ranges that match."""
 
@@ -112,7 +104,6 @@ class SkipRoots(Record):
 
 
 @record("rc-slots", 1, bytes_max=2_048)
-@dataclass(frozen=True, slots=True)
 class Slots(Record):
     """Short digests of a namespace's heads, in 256 slots by the first byte of each log's id."""
 
@@ -122,7 +113,6 @@ class Slots(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class HeadEntry(Part):
     """The last position and id of one log."""
 
@@ -132,7 +122,6 @@ class HeadEntry(Part):
 
 
 @record("rc-heads", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Heads(Record):
     """All of the sender's heads in `slots` (a bitmap) or, in a reply, those the receiver lacks.
 
@@ -151,7 +140,6 @@ class Heads(Record):
 
 
 @record("rc-buckets", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Buckets(Record):
     """The sender's time buckets at one level: all at the top, or else the children of `parents`.
 
@@ -169,7 +157,6 @@ class Buckets(Record):
 
 
 @record("rc-ids", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Ids(Record):
     """A page of the session ids of all the sender's deltas in some buckets.
 
@@ -185,7 +172,6 @@ class Ids(Record):
 
 
 @record("rc-want-ids", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class WantIds(Record):
     """Requests `Ids` for these buckets, because the receiver has the shorter list."""
 
@@ -196,7 +182,6 @@ class WantIds(Record):
 
 
 @record("rc-symbols", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class CodedSymbols(Record):
     """Coded symbols for the sender's deltas in some buckets, from symbol `first` on.
 
@@ -212,7 +197,6 @@ class CodedSymbols(Record):
 
 
 @record("rc-want-symbols", 1, bytes_max=512)
-@dataclass(frozen=True, slots=True)
 class WantSymbols(Record):
     """Requests more symbols, because those received cannot be decoded completely."""
 
@@ -222,7 +206,6 @@ class WantSymbols(Record):
 
 
 @record("rc-found", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Found(Record):
     """Ends the id comparison of one window. Lists the deltas that the sender lacks; `laid_out` is
     the number of deltas that it offers to the receiver.
@@ -239,7 +222,6 @@ class Found(Record):
 
 
 @record("rc-laid-out", 1, bytes_max=512)
-@dataclass(frozen=True, slots=True)
 class LaidOut(Record):
     """The reply to `Found`: the current size of the sender's offer to the receiver."""
 
@@ -249,7 +231,6 @@ class LaidOut(Record):
 
 
 @record("rc-done", 1, bytes_max=32)
-@dataclass(frozen=True, slots=True)
 class Done(Record):
     """The initiator has compared everything."""
 
@@ -257,7 +238,6 @@ class Done(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class ChainRange(Part):
     """A range of one log. `previous` is a prefix of the id stored before `first`, or empty."""
 
@@ -268,7 +248,6 @@ class ChainRange(Part):
 
 
 @record("rc-want-chains", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class WantChains(Record):
     """Requests ranges of logs. Answered by `Deltas`, then by `Served` unless `ask` is 0."""
 
@@ -277,7 +256,6 @@ class WantChains(Record):
 
 
 @record("rc-pull", 1, bytes_max=512)
-@dataclass(frozen=True, slots=True)
 class Pull(Record):
     """Requests `count` deltas of an offer from position `first`. Answered like `WantChains`."""
 
@@ -289,7 +267,6 @@ class Pull(Record):
 
 
 @record(labels.SERVED, 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Served(Record):
     """How much of a request was served.
 

@@ -57,7 +57,6 @@ _START: Final[Position] = (0, b"")
 
 
 @record("want-branches", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class WantBranches(Record):
     """Asks for the cut-off deltas that the sender may fetch, after a position (hlc, id)."""
 
@@ -66,7 +65,6 @@ class WantBranches(Record):
 
 
 @record("branches", 1, bytes_max=PAGE_BYTES + DELTA_BYTES_MAX + 4_096)
-@dataclass(frozen=True, slots=True)
 class Branches(Record):
     """One page, and the position at which the next one starts."""
 

@@ -26,7 +26,6 @@ ASK_INTERVAL_US: Final = 10 * SECOND_US
 
 
 @record("want-time", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class WantTime(Record):
     """Asks for the receiver's wall clock."""
 
@@ -34,7 +33,6 @@ class WantTime(Record):
 
 
 @record("time-reading", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class TimeReading(Record):
     """The sender's wall clock, confirmed or not, because both nodes may have been off."""
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.roster.members import EXPIRED_KEPT_MS, ListedNodes, Member
@@ -26,13 +25,11 @@ LIST_CHECKS: Final = 50
 
 
 @record("want-known-nodes", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class WantKnownNodes(Record):
     """Asks for `KnownNodes`."""
 
 
 @record("known-nodes", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class KnownNodes(Record):
     """The nodes that the sender knows, except revoked and long expired ones."""
 

@@ -41,7 +41,6 @@ _Id = Octets(DIGEST_BYTES, DIGEST_BYTES)
 
 
 @record("withdrawal-ids", 1, bytes_max=16_384)
-@dataclass(frozen=True, slots=True)
 class WithdrawalIds(Record):
     """One page of an offer. `number` identifies it in the answer."""
 
@@ -50,7 +49,6 @@ class WithdrawalIds(Record):
 
 
 @record("want-withdrawals", 1, bytes_max=2_048)
-@dataclass(frozen=True, slots=True)
 class WantWithdrawals(Record):
     """Some offered ids that the sender lacks; none if it has the whole page."""
 

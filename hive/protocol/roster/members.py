@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.core import Core
 from hive.protocol.fields import Id, Identity, Name, Number
 from hive.trust.records import DAY_MS, ORG_LIFE_MS
@@ -20,7 +19,6 @@ ADMISSION_US_MAX: Final = 600 * SECOND_US
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Member(Part):
     """A node with its newest reported record."""
 

@@ -93,7 +93,6 @@ class Tenure:
 
 
 @record("former-node", 1, bytes_max=1_024)
-@dataclass(frozen=True, slots=True)
 class FormerNode(Record):
     """The stored note about a removed node. It cites no node record, which could then not be
     collected."""

@@ -103,7 +103,6 @@ _Lengths = Annotated[
 
 
 @record("want-seal-heads", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class WantSealHeads(Record):
     """Asks for the subject's logs beyond these lengths."""
 
@@ -114,7 +113,6 @@ class WantSealHeads(Record):
 
 
 @record("seal-heads", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class SealHeads(Record):
     """One page. Each tail is consecutive headers, then the next delta without its body."""
 
@@ -136,7 +134,6 @@ _Bound = Annotated[bytes, Octets(0, len(ABOVE_ALL))]
 
 
 @record("want-seal-range", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class WantSealRange(Record):
     """`request`, for the chains from `low` to below `high`."""
 
@@ -146,7 +143,6 @@ class WantSealRange(Record):
 
 
 @record("seal-range", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class SealRange(Record):
     """`page`, and the chain at which the next request should begin."""
 

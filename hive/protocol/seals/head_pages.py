@@ -12,7 +12,6 @@ from itertools import islice
 from typing import Annotated, Final, Protocol
 
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.backoff import Delays
@@ -37,7 +36,6 @@ DELAYS: Final = Delays(SECOND_US // 2, 30 * SECOND_US)
 
 
 @record("want-head-pages", 1, bytes_max=2_048)
-@dataclass(frozen=True, slots=True)
 class WantHeadPages(Record):
     """Asks for any few of these pages. A peer that has none of them does not answer."""
 
@@ -46,7 +44,6 @@ class WantHeadPages(Record):
 
 
 @record("head-pages", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class HeadPageBatch(Record):
     """Untrusted pages."""
 

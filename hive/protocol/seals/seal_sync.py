@@ -23,7 +23,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
@@ -44,7 +43,6 @@ COPIED_COUNT_MAX: Final = 256
 
 
 @record("seal-held", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class SealHeld(Record):
     """The sender has stored all pages of a seal."""
 

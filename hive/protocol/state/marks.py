@@ -22,7 +22,6 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
-from hive.lazy_dataclass import dataclass
 from hive.protocol.ports import PutMeta, Row, StoreReader
 from hive.wire.codec import Array, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, ZERO_DIGEST, Digest, digest
@@ -36,7 +35,6 @@ _ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 
 
 @record("restart-mark", 1, bytes_max=2**18)
-@dataclass(frozen=True, slots=True)
 class Mark(Record):
     """`checksum` covers the other fields and everything that the mark depends on."""
 

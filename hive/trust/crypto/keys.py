@@ -14,7 +14,6 @@ from typing import Annotated, Final, Protocol
 import nacl.bindings as sodium
 from nacl.exceptions import BadSignatureError
 
-from hive.lazy_dataclass import dataclass
 from hive.wire.codec import Integer, Octets, encode
 from hive.wire.ids import Digest, digest
 from hive.wire.schema import Part, part
@@ -30,7 +29,6 @@ _P256_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2F
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class PublicKey(Part):
     """An algorithm tag and the key's bytes: 32 (Ed25519) or 33 compressed (P-256)."""
 

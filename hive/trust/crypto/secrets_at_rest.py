@@ -11,7 +11,6 @@ from typing import Annotated, Final
 import nacl.bindings as sodium
 from nacl.exceptions import CryptoError
 
-from hive.lazy_dataclass import dataclass
 from hive.wire.codec import Integer
 from hive.wire.schema import Part, part
 
@@ -27,7 +26,6 @@ _MEMORY_BYTES_MIN: Final = 8_192
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class PassphraseCost(Part):
     """What one guess at the passphrase costs: Argon2id passes and bytes of memory.
 

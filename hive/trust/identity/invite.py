@@ -12,7 +12,6 @@ import hashlib
 from typing import Annotated, Final
 
 from hive.errors import ConfigError, MalformedFrame, StateError
-from hive.lazy_dataclass import dataclass
 from hive.trust.capability import CAPABILITY_COUNT_MAX, NAME_BYTES_MAX, REGION_COUNT_MAX, Capability
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey, SigningKey, is_sound, verify
@@ -37,8 +36,7 @@ _Name = Annotated[str, Text(NAME_BYTES_MAX)]
 _Number = Annotated[int, Integer()]
 
 
-@record("invite", 2, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("invite", 2, bytes_max=RECORD_BYTES_MAX, kw_only=True)
 class Invite(Record):
     """What its holder needs to join; `kind` is "node" or "agent".
 
@@ -68,7 +66,6 @@ class Invite(Record):
 
 
 @record("checkpoint-invite", 1, bytes_max=2 * RECORD_BYTES_MAX + 512)
-@dataclass(frozen=True, slots=True)
 class CheckpointInvite(Record):
     """A node's or organisation's invite, with the governance checkpoint to start from."""
 
@@ -94,7 +91,6 @@ _Rules = Annotated[tuple[str, ...], Array(Text(4_096), 4_096)]
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class StorageRules(Part):
     """The settings with which a new node starts. `interest` is strict, unless it is empty."""
 
@@ -104,7 +100,6 @@ class StorageRules(Part):
 
 
 @record("invite-with-rules", 1, bytes_max=CheckpointInvite.BODY_BYTES_MAX + RULES_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class InviteWithRules(Record):
     """A node's invite, with or without a checkpoint, and its organisation's rules."""
 
@@ -125,8 +120,7 @@ def split_rules(untrusted: bytes) -> tuple[bytes, StorageRules]:
     return both.invite, both.rules
 
 
-@record("enrolment", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("enrolment", 1, bytes_max=RECORD_BYTES_MAX, kw_only=True)
 class EnrolmentRequest(Record):
     """The keys and location of a node or agent that asks to enrol.
 
@@ -147,8 +141,7 @@ class EnrolmentRequest(Record):
     possession: Annotated[bytes, Octets(SIGNATURE_BYTES, SIGNATURE_BYTES)]
 
 
-@record("enrolled", 1, bytes_max=ANSWER_BYTES_MAX)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("enrolled", 1, bytes_max=ANSWER_BYTES_MAX, kw_only=True)
 class EnrolmentAnswer(Record):
     """The records from the first root to the new member, parents first, or a refusal."""
 

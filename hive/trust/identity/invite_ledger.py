@@ -46,8 +46,7 @@ class InviteReason(StrEnum):
     CANCELLED = "cancelled"
 
 
-@record("invite-entry", 1, bytes_max=RECORD_BYTES_MAX + 512)
-@dataclass(frozen=True, slots=True, kw_only=True)
+@record("invite-entry", 1, bytes_max=RECORD_BYTES_MAX + 512, kw_only=True)
 class LedgerEntry(Record):
     """One stored row. `used_by` is the digest of a request."""
 
@@ -59,7 +58,6 @@ class LedgerEntry(Record):
 
 
 @record("invite-terms", 1, bytes_max=RECORD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class InviteTerms(Record):
     """An invite, with what only its issuer knows about it."""
 
@@ -69,7 +67,6 @@ class InviteTerms(Record):
 
 
 @record("invite-use", 1, bytes_max=256)
-@dataclass(frozen=True, slots=True)
 class InviteUse(Record):
     """One use of an invite: its number, counted from 1, and the new member's name."""
 

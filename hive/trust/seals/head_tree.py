@@ -22,7 +22,6 @@ from itertools import pairwise
 from typing import Annotated, Final
 
 from hive.batches import batched
-from hive.lazy_dataclass import dataclass
 from hive.trust.records import HEAD_COUNT_MAX, SealEntry
 from hive.wire import merkle
 from hive.wire.codec import Integer, Octets, encode
@@ -44,7 +43,6 @@ def seal_root(entries: Iterable[SealEntry]) -> Digest:
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class HeadRoot(Part):
     """What a signer commits to: the root hash and the number of entries."""
 
@@ -58,7 +56,6 @@ class HeadRoot(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class PathStep(Part):
     """One inner node above a page: its split, and the hash of its other child."""
 
@@ -67,7 +64,6 @@ class PathStep(Part):
 
 
 @record("head-page", 1, bytes_max=48 * 1_024)
-@dataclass(frozen=True, slots=True)
 class HeadPage(Record):
     """Consecutive entries of a tree, with the path from the page up to the root."""
 

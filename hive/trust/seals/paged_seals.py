@@ -19,7 +19,6 @@ from dataclasses import fields
 from struct import Struct
 from typing import Annotated, Final, NamedTuple
 
-from hive.lazy_dataclass import dataclass
 from hive.trust.records import SEAL_KEEPS_CLONE, PagedRevocation, RevocationRecord, SealEntry
 from hive.trust.seals.head_tree import HeadPage, HeadRoot, build_tree
 from hive.wire.codec import Octets
@@ -32,7 +31,6 @@ _ROW: Final = Struct(">32sQ32s")
 
 
 @record("seal-page", 1, bytes_max=HeadPage.BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class SealPage(Record):
     """One page of the seal of a `PagedRevocation`."""
 

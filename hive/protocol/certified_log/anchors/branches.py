@@ -35,7 +35,6 @@ LATE_WAIT_US: Final = SECOND_US
 
 
 @record(labels.WANT_BRANCHES, 1, bytes_max=1_024)
-@dataclass(frozen=True, slots=True)
 class WantBranches(Record):
     """Asks for the heads of some branches. The peer sends those that it has."""
 
@@ -43,7 +42,6 @@ class WantBranches(Record):
 
 
 @record(labels.BRANCH_HEADS, 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class BranchHeads(Record):
     """The anchors of one branch, as sent and as stored. The receiver recomputes the root."""
 

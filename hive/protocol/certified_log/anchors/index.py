@@ -19,7 +19,6 @@ from functools import lru_cache
 from typing import Annotated, ClassVar, Final
 
 from hive.errors import DamagedMetadata
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.entries import PAYLOAD_BYTES_MAX, Command
 from hive.protocol.certified_log.ledger import Ledger
 from hive.protocol.certified_log.storage import PREFIX, R, Storage
@@ -73,7 +72,6 @@ def blinded(id: bytes) -> bytes:
 
 
 @record("governance-author-log", 1, bytes_max=8_192)
-@dataclass(frozen=True, slots=True)
 class AuthorLog(Record):
     """An author log, with its id and namespace hashed. `scope` is the prefix above that namespace
     that the anchoring node's organisation owns."""
@@ -85,7 +83,6 @@ class AuthorLog(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class AnchoredHead(Part):
     """A position in an author log, with the records that decide whether it was revoked later."""
 
@@ -96,7 +93,6 @@ class AnchoredHead(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Anchor(Part):
     """The head of one author log."""
 
@@ -105,7 +101,6 @@ class Anchor(Part):
 
 
 @record("governance-anchors", 1, bytes_max=PAYLOAD_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Anchors(Record):
     """The payload of an `anchor` command. `is_complete`: the node has nothing more to anchor."""
 
@@ -114,7 +109,6 @@ class Anchors(Record):
 
 
 @record("governance-close", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Close(Record):
     """The payload of a `close` command: the time up to which as-of answers become final."""
 
@@ -122,7 +116,6 @@ class Close(Record):
 
 
 @record("governance-anchor-row", 1, bytes_max=512)
-@dataclass(frozen=True, slots=True)
 class Row(Record):
     """One anchor of an author log. Rows are numbered from 1."""
 
@@ -134,7 +127,6 @@ class Row(Record):
 
 
 @record("governance-anchor-log", 1, bytes_max=8_192)
-@dataclass(frozen=True, slots=True)
 class Listing(Record):
     """An author log's number in the index, and how many rows it has."""
 
@@ -144,7 +136,6 @@ class Listing(Record):
 
 
 @record("governance-anchor-cursor", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class Cursor(Record):
     """How far the governance log is indexed."""
 
@@ -155,7 +146,6 @@ class Cursor(Record):
 
 
 @record("governance-anchor-slot", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class Slot(Record):
     """An author log's position in its group."""
 
@@ -163,7 +153,6 @@ class Slot(Record):
 
 
 @record("governance-anchor-prefixes", 1, bytes_max=2**24)
-@dataclass(frozen=True, slots=True)
 class Prefixes(Record):
     """The namespaces whose anchors are indexed."""
 
@@ -171,7 +160,6 @@ class Prefixes(Record):
 
 
 @record("governance-anchor-path", 1, bytes_max=2**24)
-@dataclass(frozen=True, slots=True)
 class _GroupNumbers(Record):
     """The groups of one blinded path. After a rebuild, a number may belong to another path."""
 
@@ -179,7 +167,6 @@ class _GroupNumbers(Record):
 
 
 @record("governance-anchor-paths", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class _PathCursor(Record):
     """How many groups can be found by path. A store may have groups without that entry, and
     renumbers the groups when one of the other two fields changes."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Annotated
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.anchors.index import ANCHOR, CLOSE, Anchors, Close, owned_prefixes
 from hive.protocol.certified_log.anchors.table import (
     BRANCH_HEAD_COUNT_MAX,
@@ -29,7 +28,6 @@ from hive.wire.schema import Record, record
 
 
 @record("governance-frontier", 1, bytes_max=STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class _State(Record):
     frontier_ms: Number = 0
     anchored_ms: Number = 0

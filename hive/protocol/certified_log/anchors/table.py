@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.entries import Command
 from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
 from hive.protocol.fields import Id, Identity, Number
@@ -28,7 +27,6 @@ _NODE: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class ScopeRoot(Part):
     """The root over some heads under one owned prefix."""
 
@@ -37,7 +35,6 @@ class ScopeRoot(Part):
 
 
 @record("governance-root-report", 1, bytes_max=64 * 1024)
-@dataclass(frozen=True, slots=True)
 class Report(Record):
     """The payload of an `anchor-root` command."""
 
@@ -49,7 +46,6 @@ class Report(Record):
 
 
 @record("governance-root-close", 1, bytes_max=4_096)
-@dataclass(frozen=True, slots=True)
 class CloseRoots(Record):
     """Moves the frontier, then drops the branches of nodes that are revoked or off the roster."""
 
@@ -58,7 +54,6 @@ class CloseRoots(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Branch(Part):
     """A committed root. It counts for as-of times after `from_ms`, the frontier at its commit."""
 
@@ -71,7 +66,6 @@ class Branch(Part):
 
 
 @record("governance-roots", 1, bytes_max=STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class _State(Record):
     start_ms: Number
     frontier_ms: Number

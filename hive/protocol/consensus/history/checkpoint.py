@@ -15,7 +15,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from hive.errors import ProtocolViolation
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.entries import Certified, Entry
 from hive.protocol.certified_log.ledger import Ledger
 from hive.protocol.certified_log.storage import PREFIX
@@ -27,7 +26,6 @@ NAME: Final = "trusted-checkpoint"
 
 
 @record("governance-trusted-checkpoint", 1, bytes_max=256)
-@dataclass(frozen=True, slots=True)
 class TrustedCheckpoint(Record):
     """A checkpoint entry, and the hash of the last voter change up to it."""
 

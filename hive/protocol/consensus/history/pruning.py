@@ -14,7 +14,6 @@ from dataclasses import replace
 from itertools import count
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.ledger import Ledger
 from hive.protocol.certified_log.storage import Storage
 from hive.protocol.consensus.messages import Fetch, Update
@@ -32,14 +31,12 @@ RANGE_COUNT_MAX: Final = 1_024
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class _Range(Part):
     first: Number
     last: Number
 
 
 @record("governance-pruning", 1, bytes_max=32 * 1024)
-@dataclass(frozen=True, slots=True)
 class _State(Record):
     checkpoint: Number = 0
     """The newest checkpoint when `advance` last ran."""

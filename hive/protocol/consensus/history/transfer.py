@@ -30,7 +30,6 @@ PACKAGE_BYTES_MAX: Final = STATE_BYTES_MAX + 64 * 1024 * 1024
 
 
 @record("governance-snapshot-package", 1, bytes_max=PACKAGE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class Package(Record):
     """A snapshot, the entry that holds its digest, and every voter change before that entry."""
 
@@ -40,7 +39,6 @@ class Package(Record):
 
 
 @record("gov-want-chunk", 1, bytes_max=128)
-@dataclass(frozen=True, slots=True)
 class WantChunk(Record):
     """Asks for part of a package, by its checkpoint's hash. An unknown hash gets the newest."""
 
@@ -49,7 +47,6 @@ class WantChunk(Record):
 
 
 @record("gov-chunk", 1, bytes_max=CHUNK_BYTES_MAX + 256)
-@dataclass(frozen=True, slots=True)
 class Chunk(Record):
     """Part of the package of the checkpoint at entry `index`."""
 

@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.anchors.branches import Branches
 from hive.protocol.certified_log.anchors.index import (
     ANCHORS_PER_STEP,
@@ -51,7 +50,6 @@ AWAITED_ATTEMPTS_MAX: Final = 6
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Span(Part):
     """One anchored head, with the branch and the node that reported it."""
 
@@ -68,7 +66,6 @@ class Span(Part):
 
 
 @record("governance-root-spans", 1, bytes_max=2**24)
-@dataclass(frozen=True, slots=True)
 class Spans(Record):
     """The spans of one author log. Those that ended by `horizon_ms` may have been discarded."""
 
@@ -77,7 +74,6 @@ class Spans(Record):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class Gap(Part):
     """As-of times in (`from_ms`, `until_ms`] for which this node does not know the anchors."""
 
@@ -87,7 +83,6 @@ class Gap(Part):
 
 
 @part
-@dataclass(frozen=True, slots=True)
 class _Job(Part):
     """A branch whose spans must be added or ended. `is_open`: they are indexed without an end."""
 
@@ -102,7 +97,6 @@ class _Job(Part):
 
 
 @record("governance-root-backlog", 1, bytes_max=STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
 class _Backlog(Record):
     jobs: Annotated[tuple[_Job, ...], Many(2**22)] = ()
     gaps: Annotated[tuple[Gap, ...], Many(GAP_COUNT_MAX)] = ()
@@ -112,7 +106,6 @@ class _Backlog(Record):
 
 
 @record("governance-root-dropped", 1, bytes_max=64)
-@dataclass(frozen=True, slots=True)
 class _Dropped(Record):
     """An item of the queue of branches to delete once the log is pruned beyond entry `index`."""
 

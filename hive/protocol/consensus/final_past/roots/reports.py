@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Annotated, Final
 
-from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.anchors.branches import Branches, BranchHeads, root_of
 from hive.protocol.certified_log.anchors.index import Anchor
 from hive.protocol.certified_log.anchors.table import (
@@ -35,7 +34,6 @@ PENDING: Final = "branch/pending"
 
 
 @record("governance-root-pending", 1, bytes_max=2**26)
-@dataclass(frozen=True, slots=True)
 class _Pending(Record):
     report: Report
     branches: Annotated[tuple[BranchHeads, ...], Many(CAPABILITY_COUNT_MAX)]
