@@ -144,8 +144,8 @@ def _try_backup(
     descriptor: int | None,
     key_backup: KeyBackup | None,
 ) -> None:
+    from hive.node.backup_trial import try_backup
     from hive.node.home import Home
-    from hive.node.monitoring.backup_trial import try_backup
 
     home = Home(session.home)
     # With another `home`, the session also prompts for the keyring of a running node.

@@ -110,6 +110,7 @@ def run(
 
     import trio
 
+    from hive.api.tasks import start_tasks
     from hive.custody.device import lacks_secret
     from hive.node.home import Home
     from hive.node.node import up as node_up
@@ -133,6 +134,7 @@ def run(
 
     async def servers(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
         nonlocal url
+        start_tasks(node)
         node.on_reload.append(partial(log_files.reopen, node.log))
         async with trio.open_nursery() as nursery:
             if settings.http:

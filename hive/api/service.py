@@ -99,18 +99,6 @@ class Api:
         self.node = node
         if not isinstance(node.api_state, SharedState):
             node.api_state = SharedState(node)
-            node.storage.is_current = partial(currency.is_ready_for_reads, node)
-            node.storage.is_outdated = partial(currency.is_outdated, node)
-            if node.address:
-                from hive.api.erasure.late_edits import LateEdits
-                from hive.api.late_writes import LateWrites
-                from hive.api.moved_agents import apply_missed_revocations
-                from hive.api.policy.dropped_retirements import repeat_dropped_retirements
-
-                node.nursery.start_soon(LateWrites(node, self.call).run)
-                node.nursery.start_soon(LateEdits(node, node.api_state, self.call).run)
-                node.nursery.start_soon(apply_missed_revocations, node, self.call)
-                node.nursery.start_soon(repeat_dropped_retirements, node, self.call)
         self._shared: SharedState = node.api_state
         self.router: Router | None = None
         if node.pool:

@@ -12,6 +12,7 @@ from typing import Any
 import trio
 
 from hive.api.service import Api
+from hive.api.tasks import start_tasks
 from hive.client.faults import closed, closed_early
 from hive.client.requests import AS_OPERATOR, Credentials, with_plain_times
 from hive.custody.passphrase import Passphrase
@@ -73,6 +74,8 @@ class Embedded:
         async with running(
             self._home, settings, self._passphrase, is_online=self._online is not None, log=log
         ) as node:
+            if self._online:
+                start_tasks(node)
             self._api, self._stop = Api(node), trio.Event()
             self._token = trio.lowlevel.current_trio_token()
             self._ready.set()

@@ -92,7 +92,7 @@ class Listening(Renewing, Copy, Protocol):
 class Listener:
     """The node's UDP and TLS ports, and the identity that it presents on them."""
 
-    def __init__(self, node: Listening) -> None:
+    def __init__(self, node: Listening, take_frame: Callable[[StreamPeer, bytes], bool]) -> None:
         self._node = node
         self.contexts = TlsContexts(None, ())
         lookup = TrustLookup(node.trust)
@@ -101,7 +101,7 @@ class Listener:
             config, self.contexts, lookup, proxy, self._accept_tunnel
         )
         self.datagrams: FallbackDatagrams | None = None
-        self.take_frame: Callable[[StreamPeer, bytes], bool] | None = None
+        self._take_frame = take_frame
         """Lets a pool read its frames before they reach the inbox."""
         self._maintenance_due = trio.Event()
         self._servers_changed = trio.Event()
@@ -299,7 +299,7 @@ class Listener:
         For a frame of a link, it returns whether the pool has taken it.
         """
         if stream.peer is not None:
-            return self.take_frame is not None and self.take_frame(stream.peer, untrusted)
+            return self._take_frame(stream.peer, untrusted)
         identity = self._node.identity
         match label_of_untrusted(untrusted):
             case ForwardRequest.LABEL:

@@ -74,7 +74,7 @@ class RevertWatch:
             node.nursery.start_soon(self._save, [mark, gap])
             return
         node.projects.reverted_ms = now_ms
-        node.standbys.revocations.doubt(now_ms)
+        node.revocation_state.doubt(now_ms)
         node.nursery.start_soon(self._save, [*restore_marks(node, PROJECTS_REVERTED, now_ms), gap])
 
     def _was_lost(self, run: Run) -> bool:
@@ -91,7 +91,7 @@ class RevertWatch:
         while True:
             try:
                 with trio.CancelScope(shield=True):
-                    await commit_in_order(node.store, [*marks, node.standbys.revocations.mark()])
+                    await commit_in_order(node.store, [*marks, node.revocation_state.mark()])
                 break
             except StoreError as error:
                 node.log.write("error", "revert_not_saved", reason=str(error), hint=error.hint)

@@ -160,8 +160,13 @@ class Authoring(Component):
         sessions: dict[Inception, RecordId],
         dispatch: Callable[[Sequence[Output], Now], Effects],
         must_wait: Callable[[Inception, str, Now], bool],
+        drain_refusal: Callable[[], Refusal | None],
+        is_in_doubt: Callable[[Digest], bool],
     ) -> None:
+        """`PeerPorts` describes `drain_refusal` and `is_in_doubt`."""
         super().__init__(core)
+        self._drain_refusal = drain_refusal
+        self._is_in_doubt = is_in_doubt
         self._dispatch, self._must_wait = dispatch, must_wait
         self._config = config
         self._ingress = ingress
@@ -175,10 +180,6 @@ class Authoring(Component):
         self._unconfirmed: dict[_Request, int] = {}
         """The stored requests whose reply waits for a lease or for freshness, and until when."""
         self._queued = 0
-        self.drain_refusal: Callable[[], Refusal | None] = lambda: None
-        """Refuses all new writes while the node is being retired."""
-        self.is_in_doubt: Callable[[Digest], bool] = lambda chain: False
-        """Whether another node of a pool may store a batch of this log that was refused here."""
 
     @property
     def queued_count(self) -> int:
@@ -322,7 +323,7 @@ class Authoring(Component):
         if (leaf := self._leaf(command.agent, now)) is None:
             held = [leaves[command.agent] for leaves in self._leaves if command.agent in leaves]
             return self.core.lack_of_leaf(held)
-        if draining := self.drain_refusal():
+        if draining := self._drain_refusal():
             return draining
         if departed := self.core.access.exit_refusal(command.namespace):
             return departed
@@ -421,7 +422,7 @@ class Authoring(Component):
             return self._fail(job, refusal)
         chain = chain_digest(job.author, self.core.own.inception, job.namespace)
         job.stage = next((request.stage for request in job.requests if request.stage), None)
-        if job.stage is None and self.is_in_doubt(chain):
+        if job.stage is None and self._is_in_doubt(chain):
             return self._fail(job, FENCED)
         newest = Hlc(max(newest, self.core.quarantine.withdrawn.last_hlc(chain)))
         drafts = [self.citing(draft, job.namespace) for draft in drafts]

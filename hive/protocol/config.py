@@ -24,6 +24,7 @@ from hive.protocol.limits.space import Space
 from hive.protocol.machine import Token
 from hive.protocol.membership.view import View
 from hive.protocol.ports import DurabilityPort, EpochPort, LawPort, StoreReader
+from hive.protocol.refusals import Refusal
 from hive.protocol.settings.connections import HandshakeConfig, ProviderConfig
 from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.protocol.settings.dissemination import DisseminationConfig
@@ -32,7 +33,7 @@ from hive.protocol.settings.membership import HierarchyConfig, SwimConfig
 from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.protocol.state.freshness import FreshnessConfig
 from hive.trust.verification.state import TrustConfig, TrustState
-from hive.wire.ids import PeerId
+from hive.wire.ids import Digest, PeerId
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,5 +109,13 @@ class PeerPorts:
     """Whether the offline window has ended, by that time, for others' entries in a namespace."""
     may_reissue: Callable[[Header], bool]
     """Whether the repair of a fork may write this node's delta again in its namespace."""
+    drain_refusal: Callable[[], Refusal | None]
+    """Refuses all new writes, also the node's own, while the node is being retired."""
+    is_in_doubt: Callable[[Digest], bool]
+    """Whether another node of a pool may store a batch of this log that was refused here."""
+    pool_regions: Callable[[str], tuple[str, ...]]
+    """The regions to which the settings of this pool's other nodes restrict a namespace."""
+    has_queued_pushes: Callable[[PeerId | None], bool]
+    """Whether pushes of a peer, or with None of any peer, wait in the driver's inbox."""
     make_discovery: Callable[..., Discovery] = Discovery
     """Builds the machine of the global DHT. A simulated fleet supplies one without traffic."""

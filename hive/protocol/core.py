@@ -140,6 +140,8 @@ class Core:
     policies: PolicyTable
     access: AccessPolicy
     stream: Stream
+    has_queued_pushes: Callable[[PeerId | None], bool]
+    """Whether pushes of a peer, or with None of any peer, wait in the driver's inbox."""
     formats: Formats = field(default_factory=Formats)
     clock: ConfirmedClock = field(default_factory=ConfirmedClock)
     timeout_clock: TimeoutClock = field(default_factory=TimeoutClock)
@@ -151,8 +153,6 @@ class Core:
     """The peers with an open link, in the order in which they connected."""
     now: Now | None = None
     """The time of the current event, for code that is not handed it; None before the first."""
-    has_queued_pushes: Callable[[PeerId | None], bool] = lambda peer: False
-    """Whether pushes of a peer, or with None of any, are queued; see `Peer.attach_inbox`."""
     is_restored: bool = False
     """Whether the store came from a backup."""
     holding: Holding = field(init=False)

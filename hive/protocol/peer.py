@@ -13,7 +13,7 @@ writer has committed its delta already.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import cache
 from typing import Final, TypeAlias, assert_never
 
@@ -88,10 +88,6 @@ class Peer(Assembly):
         """Adds a component that `Assembly` does not build. Call it before `recover`."""
         self._add_routes(component)
         self.components.append(component)
-
-    def attach_inbox(self, has_pushes_of: Callable[[PeerId | None], bool]) -> None:
-        """Lets the peer ask its driver whether a sender's pushes have arrived and are waiting."""
-        self.core.has_queued_pushes = has_pushes_of
 
     def _add_routes(self, component: Component) -> None:
         _claim(self._by_label, ((x.LABEL, (component, x)) for x in component.frames))

@@ -11,6 +11,7 @@ from typing import Any, Final, TypeVar
 import trio
 
 from hive.api.service import Api
+from hive.api.tasks import start_tasks
 from hive.errors import HiveError, TransportError
 from hive.node import clocks, config
 from hive.node.network.sockets import SOCKETS
@@ -87,6 +88,7 @@ class Machine:
             async with running(
                 self.home, settings, None, is_online=True, log=Log(self.log)
             ) as node:
+                start_tasks(node)
                 self._api = Api(node)
                 task_status.started()
                 await node.stop.wait()

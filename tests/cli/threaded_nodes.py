@@ -11,6 +11,7 @@ import trio
 from click.testing import CliRunner
 
 from cli.main import main
+from hive.api.tasks import start_tasks
 from hive.node import clocks
 from hive.node.home import Home
 from hive.node.node import running
@@ -47,6 +48,7 @@ class World:
                 running(home, home.settings(), None, is_online=True, log=log) as node,
                 trio.open_nursery() as nursery,
             ):
+                start_tasks(node)
                 await nursery.start(serve, node)
                 ready.set_result((node, trio.lowlevel.current_trio_token()))
                 await node.stop.wait()

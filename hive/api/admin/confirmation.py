@@ -30,11 +30,11 @@ async def confirm_revocations(call: Call, dry_run: bool = False) -> Unconfirmed:
     node = call.node
     nodes, orgs = unconfirmed_members(node)
     was_unconfirmed = bool(nodes or orgs) or node.access.confirmation.is_in_doubt(node.own.org)
-    was_unconfirmed |= node.standbys.revocations.is_in_doubt
+    was_unconfirmed |= node.revocation_state.is_in_doubt
     if not dry_run and not isinstance(await node.driver.ask(ConfirmRevocations()), Done):
         raise StoreError("the confirmation could not be stored", hint="run `hive doctor`")
     if not dry_run:
-        await node.standbys.revocations.confirm()
+        await node.revocation_state.confirm()
         node.networking.first_catch_up.stop_awaiting_partners()
         await _take_over_vote(call)
     return {"was_unconfirmed": was_unconfirmed, "nodes": nodes, "orgs": orgs}

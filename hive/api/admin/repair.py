@@ -133,7 +133,7 @@ async def recover_from(call: Call, source: LmdbReader, *, is_retirement: bool = 
     while page := await trio.to_thread.run_sync(lambda: list(islice(records, PAGE_COUNT))):
         await node.admit(page)
     recovered = await recover(call, missing)
-    if node.standbys.revocations.is_in_doubt:
+    if node.revocation_state.is_in_doubt:
         call.warnings.append(
             f"this node was reverted, and refuses its older tokens and invites: {REVERTED_HINT}"
         )

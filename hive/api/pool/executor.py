@@ -68,7 +68,7 @@ class Executor:
         self._node = api.node
         self._pool = pool
         self._idempotent_calls = IdempotentCalls(api)
-        pool.primary.staging.before_staging = self._idempotent_calls.record_journals
+        pool.primary.staging.before_staging.append(self._idempotent_calls.record_journals)
 
     async def answer(self, peer: PeerId, call: ForwardedCall) -> CallResult | None:
         """The sender has authenticated the caller. Its credential is checked again here."""

@@ -13,6 +13,7 @@ from hive.api.calls.drafts import refused
 from hive.api.calls.results import HolderReport, PrefixReport, ReachReport
 from hive.errors import ConfigError, MalformedFrame
 from hive.memory.deltas.delta import Delta
+from hive.node.monitoring import currency
 from hive.node.presentation.labels import NodeLabels
 from hive.protocol.events import Evaluate
 from hive.protocol.reach.asker import Gather, Gathered
@@ -95,7 +96,11 @@ class Gathering:
             self._selection[prefix] = is_answered or branch.reason == "confidential"
             earlier = before.get(enclosing(before, prefix))
             is_local = branch.node == own.peer
-            if is_local and branch.reason == "ok" and self._call.node.storage.is_outdated([prefix]):
+            if (
+                is_local
+                and branch.reason == "ok"
+                and currency.is_outdated(self._call.node, [prefix])
+            ):
                 branch = replace(branch, reason="outdated")
             if branch.reason == "ok" and earlier and earlier["reason"] != "ok":
                 self._prefixes[prefix] = {**earlier, "prefix": prefix}

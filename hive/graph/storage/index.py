@@ -200,8 +200,7 @@ class GraphIndex:
         """Those whose terms and spelling the open transaction has written."""
         self._is_frozen = False
         self._connect()
-        self.versions = VersionTable(self.db, deltas)
-        self.versions.on_change = self._note_change
+        self.versions = VersionTable(self.db, deltas, self._note_change)
         self.hidden = HiddenIds(self.db, self.versions)
         self.expiries = Expiries(self.db, self.versions)
         for _, *fields in self.db.execute("SELECT * FROM origins ORDER BY number"):

@@ -83,7 +83,9 @@ class _Joined(NamedTuple):
 class VersionTable:
     """Part of a `GraphIndex`, whose transactions it shares."""
 
-    def __init__(self, db: sqlite3.Connection, deltas: Deltas) -> None:
+    def __init__(
+        self, db: sqlite3.Connection, deltas: Deltas, on_change: Callable[[Collection[int]], None]
+    ) -> None:
         self.db, self._deltas = db, deltas
         self.changed: set[int] = set()
         """The flagged families that changed. A family is flagged if it may need `Corrections`."""
@@ -91,7 +93,7 @@ class VersionTable:
         """The versions of coordinated keys that their orderer has not committed."""
         self.displaced: frozenset[bytes] = frozenset()
         """Those whose key it has replaced or removed. They need no flag."""
-        self.on_change: Callable[[Collection[int]], None] = lambda families: None
+        self.on_change = on_change
         """Gets the families whose versions have changed."""
         self._with_forgets: set[int] | None = None
         """The families for `take_late_edits` to examine; None before its first call."""

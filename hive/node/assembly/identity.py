@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 
 from hive.node.assembly.parts import NodeParts
@@ -31,6 +32,10 @@ from hive.node.retirement.gate import WriteGate
 from hive.node.retirement.holdings import HoldingsService
 from hive.node.retirement.service import RetirementService
 from hive.node.reverts import RevertWatch
+from hive.node.standbys.agents.identities import SharedAgents
+from hive.node.standbys.agents.keys import SharedSeeds
+from hive.node.standbys.agents.uses import SharedUses
+from hive.node.standbys.kinds.invite_makers import InviteMakers
 from hive.node.workloads.service import Workloads
 from hive.protocol.policy.vouching import Vouching
 from hive.trust.verification.archive import RecordArchive
@@ -49,10 +54,9 @@ def build_issuer(node: NodeParts) -> None:
         vouching,
         node.access.confirmation,
         node.peer.roster,
+        has_invite_ended=InviteMakers(node).has_ended,
+        confirmed_ms=lambda now_ms: min(now_ms, node.retention.confirmed_ms()),
     )
-    invites = node.identity.issuer_service.invites
-    invites.has_ended = lambda secret: node.kinds.invites.has_ended(secret)
-    invites.confirmed_ms = lambda now_ms: min(now_ms, node.retention.confirmed_ms())
     node.identity.last_contact = LastContact(core)
     node.identity.renewal = RecordRenewal(core, node.signers, node.keyring)
     node.identity.renewal.finish_rotations()
@@ -65,7 +69,7 @@ def build_credentials(node: NodeParts) -> None:
     node.renewer = Renewer(node, lambda: node.networking.listener.present_identity())
     node.sessions = Sessions(core, records, node.signers, node.keyring, node.admits, node.log)
     node.agents = Agents(
-        AgentTable(node.home.path),
+        AgentTable(node.home.path, partial(_agents_changed, node)),
         core,
         records.agents,
         node.signers,
@@ -74,13 +78,23 @@ def build_credentials(node: NodeParts) -> None:
         node.admit,
         node.renewer.renew,
         node.log,
+        on_new_seed=lambda seed: node.standbys.changed(SharedSeeds.name, [seed]),
+        on_uses_saved=lambda used: node.standbys.changed(SharedUses.name, used),
     )
     node.agent_directory = AgentDirectory(RecordArchive(node.store), core.own.org, node.agents)
-    node.tokens = TokenTable(node.home.path)
-    node.tokens.doubted_before_ms = int.from_bytes(node.store.meta(REVERTED_META) or b"")
+    node.tokens = TokenTable(
+        node.home.path,
+        on_revoked=lambda hashes: node.standbys.tokens_revoked(hashes),
+        doubted_before_ms=int.from_bytes(node.store.meta(REVERTED_META) or b""),
+    )
     node.identity.certificate = NodeCertificate(
         node.home.leaf, core, node.identity.issuer_service, node.log
     )
+
+
+def _agents_changed(node: NodeParts, inceptions: Sequence[bytes]) -> None:
+    node.standbys.changed(SharedAgents.name, inceptions)
+    node.agent_reports.changed(inceptions)
 
 
 def build_monitors(node: NodeParts) -> None:
@@ -127,7 +141,9 @@ def build_clone_watch(node: NodeParts) -> None:
 def build_membership(node: NodeParts) -> None:
     """The organisation's requests and renewal. Needs the router."""
     core = node.peer.core
-    ledger = RequestLedger(core, node.store, node.admit)
+    ledger = RequestLedger(
+        core, node.store, node.admit, InviteMakers(node), lambda: node.kinds.org_requests.publish()
+    )
     node.identity.org_requests = RequestExchange(
         node.facades,
         MemberAddresses(node.facades, node.store, node.networking.peer_cache),
@@ -159,6 +175,8 @@ def build_workloads(node: NodeParts) -> None:
         org_addresses=node.org_peer_addresses,
         spawn=lambda *task: node.nursery.start_soon(*task),
         log=node.log,
+        standbys=node.standbys,
+        on_rules_changed=lambda: node.kinds.workload_rules.publish(),
     )
 
 

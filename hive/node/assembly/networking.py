@@ -109,7 +109,9 @@ def build_routing(node: NodeParts) -> None:
 def build_listener(node: NodeParts) -> None:
     """Opens no port; `Listener.serve` does that. Needs the membership."""
     networking = node.networking
-    networking.listener = Listener(node)
+    networking.listener = Listener(
+        node, lambda sender, frame: node.pool is not None and node.pool.channel.take(sender, frame)
+    )
     networking.server_dialler = ServerDialler(
         node.identity.org_requests.ledger,
         networking.servers,

@@ -58,6 +58,7 @@ from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer
 from hive.node.standbys.agents.reports import AgentReports
 from hive.node.standbys.kinds.all import SharedKinds
+from hive.node.standbys.revocation_state import RevocationState
 from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
 from hive.node.trust.signers import Signers
@@ -111,6 +112,7 @@ class NodeParts:
 
     # The organisation's other nodes.
     standbys: Standbys
+    revocation_state: RevocationState
     kinds: SharedKinds
     agent_reports: AgentReports
     holdings: HoldingsService
@@ -132,6 +134,9 @@ class NodeParts:
     relocator: Relocator
     outbox_sender: OutboxSender
     places: Places
+
+    opened_us: int
+    """When the last part was built, on the monotonic clock."""
 
     def __init__(
         self,
@@ -182,7 +187,7 @@ class NodeParts:
 
     def revocation_obstacle(self) -> HiveError | None:
         """See `RevocationState.obstacle`."""
-        return self.standbys.revocations.obstacle()
+        return self.revocation_state.obstacle()
 
     def require_current_revocations(self) -> None:
         """Raises a retryable error while this node must accept no token."""

@@ -32,6 +32,7 @@ from hive.protocol.peer_records import Address
 from hive.protocol.refusals import BODY_MISMATCH
 from hive.store.backups.marks import RESTORED
 from hive.trust.records import IssuerRecord, NodeRecord, OrgRecord, RevocationRecord
+from hive.wire.ids import Digest
 
 SEED_BYTES: Final = 32
 EMBEDDED_ADDRESS: Final = Address("127.0.0.1", 1, 1)
@@ -109,9 +110,21 @@ def _make_peer(node: NodeParts, own: OwnNode) -> Peer:
             is_past_window=lambda name, at_ms: node.identity.last_contact.hides(name, at_ms),
             is_index_awaited=lambda: node.indexer.waiting_count > 0,
             may_reissue=partial(may_reissue, node),
+            drain_refusal=lambda: node.write_gate.refusal(),
+            is_in_doubt=partial(_is_in_doubt, node),
+            pool_regions=partial(_pool_regions, node),
+            has_queued_pushes=lambda peer: node.driver.inbox.has_pushes_of(peer),
         ),
         seed=clocks.entropy(SEED_BYTES),
     )
+
+
+def _is_in_doubt(node: NodeParts, chain: Digest) -> bool:
+    return node.pool is not None and node.pool.primary.staging.is_in_doubt(chain)
+
+
+def _pool_regions(node: NodeParts, namespace: str) -> tuple[str, ...]:
+    return node.pool.voting.settings.common_regions(namespace) if node.pool else ()
 
 
 def _issuers_changed(node: NodeParts) -> None:

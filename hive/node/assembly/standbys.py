@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from functools import partial
 
 from hive.node import clocks
@@ -34,8 +33,9 @@ def build_exchange(node: NodeParts) -> None:
         node.store,
         node.admit,
         node.log,
+        on_informed=lambda peer: node.revocation_state.informed(peer),
     )
-    node.standbys.revocations = RevocationState(
+    node.revocation_state = RevocationState(
         node.facades,
         node.standbys.digests,
         node.tokens,
@@ -83,14 +83,6 @@ def _share_agents(node: NodeParts) -> None:
         node.admit,
         node.log,
     )
-
-    def table_changed(inceptions: Sequence[bytes]) -> None:
-        standbys.changed(SharedAgents.name, inceptions)
-        node.agent_reports.changed(inceptions)
-
-    agents.table.on_change = table_changed
-    agents.on_new_seed = lambda seed: standbys.changed(SharedSeeds.name, [seed])
-    agents.on_uses_saved = lambda used: standbys.changed(SharedUses.name, used)
 
 
 def build_kinds(node: NodeParts) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -57,9 +58,12 @@ def build_indexer(node: NodeParts) -> None:
         partial(_open_index, node),
         partial(_index_failed, node),
         reranker,
+        correct=lambda wanted, namespaces: node.relocator.corrected(wanted, namespaces),
+        is_busy=lambda: node.driver.has_concurrent_writers,
+        is_awaited=lambda: node.driver.is_awaited,
+        log_repair=partial(_index_rebuilt, node),
         is_local=is_local,
     )
-    node.indexer.log_repair = partial(_index_rebuilt, node)
     node.calls = CallQueue(1 if is_local and not reranker else PARALLEL_CALL_COUNT)
 
 
@@ -79,9 +83,16 @@ def build_life_cycle(node: NodeParts) -> None:
     """The graph index, and the services that hold, order or relocate versions of memories."""
     core = node.peer.core
     folder = None if node.store.is_read_only else node.home.graph
-    node.graph = GraphIndexer(folder, node.store, node.trust, node.log, core.hidden)
-    node.graph.cutoffs_ms = node.retention.cutoffs_ms
-    node.graph.has_due_expiries = node.facades.storage.has_due_expiries
+    node.graph = GraphIndexer(
+        folder,
+        node.store,
+        node.trust,
+        node.log,
+        core.hidden,
+        cutoffs_ms=node.retention.cutoffs_ms,
+        has_due_expiries=node.facades.storage.has_due_expiries,
+        erase_bodies=lambda ids: node.storage.eraser.drop_bodies(ids),
+    )
     node.claim_names = ClaimNames(
         node.home.path, node.log, core.policies.is_retired, node.retention.confirmed_ms
     )
@@ -90,12 +101,14 @@ def build_life_cycle(node: NodeParts) -> None:
     node.lives = Lives(node.graph, node.retention, node.key_order)
     node.outbox = Outbox(node, node.federation)
     node.held_review = HeldReview(node, node.outbox.follow_action)
-    node.projects = Projects(node, lambda: node.networking.first_catch_up.is_new())
-    node.projects.on_change = lambda: node.kinds.projects.publish()
+    node.projects = Projects(
+        node,
+        is_catching_up=lambda: node.networking.first_catch_up.is_new(),
+        on_change=lambda: node.kinds.projects.publish(),
+    )
     node.deliveries = Deliveries(node, node.networking.servers)
     node.relocator = Relocator(node)
     node.outbox_sender = OutboxSender(node)
-    node.indexer.correct = node.relocator.corrected
 
 
 def build_maintenance(node: NodeParts) -> None:
@@ -116,22 +129,30 @@ def build_maintenance(node: NodeParts) -> None:
     node.storage.handovers = HandoverErasure(
         node.store, node.driver, node.storage.eraser, node.places
     )
-    node.graph.erase_bodies = node.storage.eraser.drop_bodies
 
 
-def build_followers(node: NodeParts) -> None:
-    """Registers the store's followers, and builds what answers other nodes' queries from them."""
-    aggregator = Aggregator(node.driver, lambda: node.storage.is_current())
-    aggregator.uncommitted_rows = node.key_order.uncommitted_rows
-    aggregator.expired_rows = node.graph.expired_rows
+def build_followers(
+    node: NodeParts, is_current: Callable[[], bool], is_outdated: Callable[[Sequence[str]], bool]
+) -> None:
+    """Registers the store's followers, and builds what answers other nodes' queries from them.
+
+    The node declines those queries unless `is_current()`. `is_outdated` says whether it knows that
+    it may lack writes under some prefixes.
+    """
+    aggregator = Aggregator(
+        node.driver,
+        is_current,
+        uncommitted_rows=node.key_order.uncommitted_rows,
+        expired_rows=node.graph.expired_rows,
+    )
     node.storage.aggregator = aggregator
     node.storage.questions = Questions(
         node.driver,
         node.graph,
         node.storage.vectoriser,
         aggregator,
-        lambda: node.storage.is_current(),
-        lambda prefixes: node.storage.is_outdated(prefixes),
+        is_current,
+        is_outdated,
     )
     for follower in filter(None, (node.graph, node.key_order, aggregator, node.storage.postgres)):
         node.driver.followers.add(follower)

@@ -90,7 +90,12 @@ def is_expired(token: StoredToken) -> bool:
 class TokenTable:
     """The tokens of one home. Only the process that holds the store's lock uses it."""
 
-    def __init__(self, home: Path) -> None:
+    def __init__(
+        self,
+        home: Path,
+        on_revoked: Callable[[Sequence[str]], None] | None = None,
+        doubted_before_ms: int = 0,
+    ) -> None:
         hint = f"delete {TABLE_FILE}* and create the tokens again"
         self._file = SqliteFile(home / TABLE_FILE, _SCHEMA, hint)
         self._recent: BoundedMap[str, StoredToken] = BoundedMap(CACHED_COUNT_MAX)
@@ -101,10 +106,10 @@ class TokenTable:
         self._saving = trio.Lock()
         self.save_failure: StoreError | None = None
         """Why the last write of revocations failed; None if it succeeded."""
-        self.on_revoked: Callable[[Sequence[str]], None] = lambda hashes: None
+        self._on_revoked = on_revoked
         """Gets the hashes of newly revoked tokens, before they are written."""
         self.removed_count = 0
-        self.doubted_before_ms = 0
+        self.doubted_before_ms = doubted_before_ms
         """After a revert: an older credential may have been revoked unknown to this node."""
         self._earlier_revoked_count: int | None = None
         self._writing = trio.Lock()
@@ -282,7 +287,8 @@ class TokenTable:
             self._unsaved.update(dict.fromkeys(new))
             self.removed_count += len(new)  # makes the open watches check their tokens
             self._unsaved_changed.notify()
-            self.on_revoked(new)
+            if self._on_revoked:
+                self._on_revoked(new)
 
     async def save(self) -> None:
         """Writes the revocations that are only in memory. Raises `StoreError`."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import lru_cache, partial
 from typing import Final, NamedTuple
 
@@ -24,7 +24,7 @@ from hive.trust.identity.standbys import has_standby_mark
 from hive.trust.records import IssuerRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import DeltaId, Digest, Inception, PeerId, RecordId, peer_id
+from hive.wire.ids import DeltaId, Inception, PeerId, RecordId, peer_id
 
 SIGNER_SET_COUNT: Final = 32
 _HEADER_BYTES_MAX: Final = 4_096
@@ -53,14 +53,6 @@ class Writes:
         now = clocks.read()
         refusal = self._authoring.dry_run(agent, namespace, now)
         return refusal or self._lag.refusal(CheckWrite(namespace, ""), now)
-
-    def refuse_while(self, refusal: Callable[[], Refusal | None]) -> None:
-        """Refuses every new write, also the node's own, whenever `refusal` returns one."""
-        self._authoring.drain_refusal = refusal
-
-    def guard_logs(self, is_in_doubt: Callable[[Digest], bool]) -> None:
-        """Refuses unstaged writes to the logs that are in doubt: see `hive.node.pool.staging`."""
-        self._authoring.is_in_doubt = is_in_doubt
 
     def is_admitted(self, id: DeltaId) -> bool:
         """Whether a delta is stored, or has passed ingress and is about to be."""

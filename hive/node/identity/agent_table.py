@@ -80,9 +80,9 @@ def assertions_of(record: AgentRecord) -> list[str]:
 class AgentTable:
     """The agent table in SQLite. Only the process that holds the store's lock may use it."""
 
-    def __init__(self, home: Path) -> None:
+    def __init__(self, home: Path, on_change: Callable[[Sequence[bytes]], None]) -> None:
         self.file = SqliteFile(home / AGENTS_FILE, _SCHEMA, _HINT)
-        self.on_change: Callable[[Sequence[bytes]], None] = lambda agents: None
+        self.on_change = on_change
         """Gets the inceptions of agents that were added, removed or signed by a new key."""
 
     def get(self, name: str) -> AgentRow | None:

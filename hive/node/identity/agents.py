@@ -123,6 +123,9 @@ class Agents:
         admit: Callable[[Sequence[bytes]], Awaitable[tuple[str, ...]]],
         renew: Callable[[RenewalLetter], Awaitable[None]],
         log: Log,
+        *,
+        on_new_seed: Callable[[bytes], None],
+        on_uses_saved: Callable[[Iterable[bytes]], None],
     ) -> None:
         """`current` is shared with the peer. It has the newest record of each loaded agent."""
         self.table = table
@@ -135,8 +138,8 @@ class Agents:
         """The watches that wait for a change. So many more agents may be active."""
         self._unsaved_uses: dict[Inception, int] = {}
         self._adopting = trio.Lock()
-        self.on_new_seed: Callable[[bytes], None] = lambda seed: None
-        self.on_uses_saved: Callable[[Iterable[bytes]], None] = lambda agents: None
+        self._on_new_seed = on_new_seed
+        self._on_uses_saved = on_uses_saved
         self._seed_checked_at = -1
         """The trust state's version at the last `ensure_seed`."""
         self.creating = trio.Lock()
@@ -381,7 +384,7 @@ class Agents:
         if not self._signers.derived:
             await self.table.set_note(_MOVED, self._authority())
         self._signers.add_seed()
-        self.on_new_seed(self._signers.derived.seeds[-1])
+        self._on_new_seed(self._signers.derived.seeds[-1])
         if exposures := self._exposures():
             await self.table.set_note(_EXPOSURES, b"".join(exposures))
         if is_scanned:
@@ -619,7 +622,7 @@ class Agents:
             uses = {k: ms for k, ms in uses.items() if abs(ms - saved(k)) >= USE_RESOLUTION_MS}
         if uses:
             await self.table.record_uses(uses)
-            self.on_uses_saved(uses)
+            self._on_uses_saved(uses)
 
     async def close(self) -> None:
         try:

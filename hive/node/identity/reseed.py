@@ -16,7 +16,7 @@ from hive.store.lmdb.store import LmdbStore
 from hive.store.memory_store import MemoryStore
 from hive.trust.verdicts import Admitted
 from hive.trust.verification.archive import RecordArchive
-from hive.trust.verification.state import TrustConfig, TrustState
+from hive.trust.verification.state import Backing, TrustConfig, TrustState
 from hive.wire.codec import encode
 from hive.wire.ids import FederationId
 
@@ -33,8 +33,9 @@ def reseed(home: Home, untrusted_records: Iterable[bytes]) -> None:
         raise StateError("the federation id is not hexadecimal", hint=hint) from None
     now_ms = clocks.read().wall_us // 1_000
     verified = MemoryStore()  # holds the agents that exceed the trust state's size limits
-    trust = TrustState(federation, TrustConfig(), verified.record)
-    trust.use_store(RecordArchive(verified), lambda key: False)
+    trust = TrustState(
+        federation, TrustConfig(), verified.record, backing=Backing(RecordArchive(verified))
+    )
     writes = []
     for envelope in untrusted_records:
         if isinstance(verdict := trust.admit(envelope, now_ms), Admitted):

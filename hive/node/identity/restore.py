@@ -57,11 +57,6 @@ class _Revocations(Protocol):
     def mark(self) -> PutMeta: ...
 
 
-class _Standbys(Protocol):
-    @property
-    def revocations(self) -> _Revocations: ...
-
-
 class Copy(Rotating, Protocol):
     """The parts of a node that taking a new identity needs."""
 
@@ -72,7 +67,7 @@ class Copy(Rotating, Protocol):
     renewer: Renewer
 
     @property
-    def standbys(self) -> _Standbys: ...
+    def revocation_state(self) -> _Revocations: ...
 
 
 async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
@@ -115,8 +110,8 @@ def _marks_of_outdated_copy(node: Copy) -> list[PutMeta]:
     now_ms = signing.record_time_ms()
     marks = restore_marks(node, PROJECTS_RESTORED, now_ms)
     if node.store.meta(RESTORED) or not node.home.has_same_file(node.store):
-        node.standbys.revocations.refuse_older(now_ms)
-        marks.append(node.standbys.revocations.mark())
+        node.revocation_state.refuse_older(now_ms)
+        marks.append(node.revocation_state.mark())
         marks.append(gap_mark(node.store, node.store.last_row() + 1, now_ms))
     return marks
 

@@ -74,7 +74,7 @@ from hive.trust.identity.invite import (
     seal_answer,
     write_invite,
 )
-from hive.trust.identity.invite_ledger import ENTRY_COUNT_MAX, Honoured, InviteLedger
+from hive.trust.identity.invite_ledger import ENTRY_COUNT_MAX, Honoured, InviteFacts, InviteLedger
 from hive.trust.identity.issuing import (
     NodePlace,
     issue_agent,
@@ -145,7 +145,11 @@ class IssuerService:
         vouching: Vouching,
         confirmation: Confirmation,
         roster: NodeRoster,
+        *,
+        has_invite_ended: Callable[[bytes], bool],
+        confirmed_ms: Callable[[int], int],
     ) -> None:
+        """`InviteFacts` describes the last two arguments."""
         self._roster = roster
         self.confirmation = confirmation
         self.vouching = vouching
@@ -156,11 +160,14 @@ class IssuerService:
         self._counts = counts
         self.standby_role = StandbyRole(trust, reader)
         self.allowance = IssuanceLimit(trust, IssuanceLimitConfig())
-        self.invites = InviteLedger(
+        facts = InviteFacts(
             last_use_seen=partial(last_use, trust, own.org),
             is_name_taken=self._is_name_taken,
             is_exposed=partial(is_exposed, trust, own.org),
+            has_ended=has_invite_ended,
+            confirmed_ms=confirmed_ms,
         )
+        self.invites = InviteLedger(facts)
         load_invites(reader, self.invites)
         self.refusals: deque[str] = deque(maxlen=REFUSAL_COUNT_MAX)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from hive.node import clocks
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import Code, Finding
 from hive.wire.clock import MILLISECOND_US
@@ -38,14 +38,14 @@ class Backlog(NamedTuple):
         return max(self.held_count, self.unfetched_count)
 
 
-def measure(node: Node) -> Backlog:
+def measure(node: NodeParts) -> Backlog:
     wait_us = node.driver.inbox.oldest_wait_us(clocks.read().monotonic_us)
     _, remaining = node.network.catch_up()
     held_count = node.network.held_push_count()
     return Backlog(wait_us // MILLISECOND_US, held_count, sum(remaining.values()))
 
 
-def status(node: Node) -> View:
+def status(node: NodeParts) -> View:
     backlog = measure(node)
     return {
         "is_behind": backlog.is_behind,
@@ -54,7 +54,7 @@ def status(node: Node) -> View:
     }
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     backlog = measure(node)
     if not backlog.is_behind:
         return []

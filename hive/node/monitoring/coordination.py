@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from hive.node.assembly.parts import NodeParts
 from hive.node.coordination.lost_tables import is_damaged, was_lost_recently
-from hive.node.node import Node
 from hive.node.reporting.findings import Code, Finding
 from hive.protocol.coordination.table import SOLO
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """Warnings for damaged tables and for recently lost ones. Call it on the event loop."""
     prefixes = [SOLO, *node.governance.orderers()]
     found = []

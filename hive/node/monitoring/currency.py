@@ -20,11 +20,11 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from hive.errors import Refused
+from hive.node.assembly.parts import NodeParts
 from hive.node.monitoring import missing_writes, own_record, pool
 from hive.node.monitoring.federation import fleet, recovery, shared_state
 from hive.node.monitoring.refused_writes import write_findings
 from hive.node.monitoring.resources import disk, postgres, search, store
-from hive.node.node import Node
 from hive.node.reporting.findings import READS, WRITES, Calls, Code, Finding, stopping
 from hive.node.retirement import gate
 from hive.protocol import refusals
@@ -49,7 +49,10 @@ def _everything(prefix: str) -> bool:
 
 
 def obstacles(
-    node: Node, calls: Calls, namespace: str = "", may_read: Callable[[str], bool] = _everything
+    node: NodeParts,
+    calls: Calls,
+    namespace: str = "",
+    may_read: Callable[[str], bool] = _everything,
 ) -> list[Finding]:
     """The obstacles of one kind of call, the worst first. Call it on the event loop.
 
@@ -67,11 +70,11 @@ def obstacles(
     return found + missing_writes.findings(node, namespace, may_read)
 
 
-def is_ready_for_reads(node: Node) -> bool:
+def is_ready_for_reads(node: NodeParts) -> bool:
     return not any("stops" in finding for finding in _node_findings(node))
 
 
-def is_outdated(node: Node, prefixes: Sequence[str]) -> bool:
+def is_outdated(node: NodeParts, prefixes: Sequence[str]) -> bool:
     """Whether a read of these prefixes would warn. With none, whether any read would."""
 
     def is_read(name: str) -> bool:
@@ -82,7 +85,9 @@ def is_outdated(node: Node, prefixes: Sequence[str]) -> bool:
     return bool(obstacles(node, READS, "", is_read))
 
 
-def write_obstacles(node: Node, refused: Sequence[Finding], known: list[Finding]) -> list[Finding]:
+def write_obstacles(
+    node: NodeParts, refused: Sequence[Finding], known: list[Finding]
+) -> list[Finding]:
     """Completes the result of `write_findings`. `known` are the obstacles that the caller has."""
     codes = {finding["code"] for finding in known}
     found = [*refused, *store.size_findings(node), *disk.write_findings(node)]
@@ -90,13 +95,13 @@ def write_obstacles(node: Node, refused: Sequence[Finding], known: list[Finding]
     return [_explained(node, finding) for finding in found if finding["code"] not in codes]
 
 
-def _explained(node: Node, finding: Finding) -> Finding:
+def _explained(node: NodeParts, finding: Finding) -> Finding:
     if (cause := _root_cause(node, finding["code"])) is None:
         return finding
     return {**finding, "remedy": cause["remedy"], "detail": cause["cause"]}
 
 
-def explain(node: Node, error: Refused) -> None:
+def explain(node: NodeParts, error: Refused) -> None:
     """Gives a refusal the remedy that its finding has."""
     departure = node.identity.departure.own if error.reason == refusals.REVOKED.code else None
     if departure and not node.identity.removal.own:
@@ -108,7 +113,7 @@ def explain(node: Node, error: Refused) -> None:
         error.hint = cause["remedy"]
 
 
-def _root_cause(node: Node, code: str) -> Finding | None:
+def _root_cause(node: NodeParts, code: str) -> Finding | None:
     """For a refusal that only follows from a failed renewal, the finding of that failure."""
     if code not in _AFTER_FAILED_RENEWAL:
         return None
@@ -117,7 +122,7 @@ def _root_cause(node: Node, code: str) -> Finding | None:
     return own_record.renewal_obstacle(node)
 
 
-def _node_findings(node: Node) -> list[Finding]:
+def _node_findings(node: NodeParts) -> list[Finding]:
     """The obstacles of reads that do not depend on the namespace. Only these can stop reads."""
     found = [
         *fleet.outage_findings(node),
@@ -136,7 +141,7 @@ def _node_findings(node: Node) -> list[Finding]:
     return found
 
 
-def _missing_forget_findings(node: Node, may_read: Callable[[str], bool]) -> list[Finding]:
+def _missing_forget_findings(node: NodeParts, may_read: Callable[[str], bool]) -> list[Finding]:
     statistics = node.facades.statistics
     if any(not name or may_read(name) for name in statistics.overflowed_namespaces()):
         remedy = "Use another node until this one has caught up."

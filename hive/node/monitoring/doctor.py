@@ -7,6 +7,7 @@ from typing import Final
 
 import trio
 
+from hive.node.assembly.parts import NodeParts
 from hive.node.monitoring import (
     health,
     network_checks,
@@ -24,7 +25,6 @@ from hive.node.monitoring.resources import (
     search,
     store,
 )
-from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import Code, Finding, from_reason, harm_of, since_start
 from hive.node.storage.trial_write import try_write
@@ -33,7 +33,7 @@ from hive.protocol import refusals
 _SEVERITIES: Final = ("error", "warning", "info")
 
 
-async def diagnose(node: Node, surveyed: Sequence[Finding]) -> View:
+async def diagnose(node: NodeParts, surveyed: Sequence[Finding]) -> View:
     """Every finding, errors first. `surveyed` are those that needed answers of other nodes."""
     await search.try_search(node)
     await embedder.try_model(node)
@@ -44,7 +44,7 @@ async def diagnose(node: Node, surveyed: Sequence[Finding]) -> View:
     return await trio.to_thread.run_sync(_report, node, [*common, *keys, *surveyed])
 
 
-def doctor(node: Node, on_writes: Sequence[Finding] | None = None) -> View:
+def doctor(node: NodeParts, on_writes: Sequence[Finding] | None = None) -> View:
     """A blocking `diagnose`, which tries neither the index nor the embedder.
 
     A caller in a worker thread passes the result of `write_findings` as `on_writes`.
@@ -54,7 +54,7 @@ def doctor(node: Node, on_writes: Sequence[Finding] | None = None) -> View:
     return _report(node, health.common_findings(node, on_writes))
 
 
-def _report(node: Node, common: Sequence[Finding]) -> View:
+def _report(node: NodeParts, common: Sequence[Finding]) -> View:
     findings = [
         *common,
         *key_backups.backup_findings(node),
@@ -75,7 +75,7 @@ def _report(node: Node, common: Sequence[Finding]) -> View:
     return {**report, "paths": paths} if (paths := network_checks.paths(node)) else report
 
 
-def _past_refusals(node: Node, current: Container[str]) -> list[Finding]:
+def _past_refusals(node: NodeParts, current: Container[str]) -> list[Finding]:
     """The refusals since the start, apart from those whose codes are among `current`."""
     routine = [refusals.DUPLICATE, refusals.CHAIN_UNKNOWN]  # every new node meets both
     if not node.facades.statistics.queues().delta_count:

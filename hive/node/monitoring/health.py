@@ -20,6 +20,7 @@ from operator import itemgetter
 from typing import Final
 
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.monitoring import (
     backlog,
     coordination,
@@ -57,7 +58,6 @@ from hive.node.monitoring.resources import (
     shares,
     store,
 )
-from hive.node.node import Node
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, since_start
 from hive.wire.clock import SECOND_US
 
@@ -75,7 +75,7 @@ _EXPLAINS: Final = {
 """Peers refuse an expired node, so a declined renewal also looks like a fault of the network."""
 
 
-def outages(node: Node, *, for_reads: bool = False) -> list[Finding]:
+def outages(node: NodeParts, *, for_reads: bool = False) -> list[Finding]:
     """The findings that make the node not ready; with `for_reads`, only those that stop reads."""
     found = currency.obstacles(node, READS)
     if not for_reads:
@@ -83,12 +83,12 @@ def outages(node: Node, *, for_reads: bool = False) -> list[Finding]:
     return [finding for finding in found if "stops" in finding]
 
 
-def is_ready(node: Node) -> bool:
+def is_ready(node: NodeParts) -> bool:
     """Whether the node serves both reads and writes."""
     return not outages(node)
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """What a scrape reports. Where `hive doctor` scans, this has a bounded check instead."""
     found = [
         *common_findings(node, write_findings(node, all_agents=False)),
@@ -100,7 +100,7 @@ def findings(node: Node) -> list[Finding]:
     return membership.with_findings(node, found)
 
 
-def common_findings(node: Node, on_writes: Sequence[Finding]) -> list[Finding]:
+def common_findings(node: NodeParts, on_writes: Sequence[Finding]) -> list[Finding]:
     """The checks of both a scrape and `hive doctor`. A new check belongs here."""
     now_ms = clocks.read().wall_us // 1_000
     on_reads = currency.obstacles(node, READS)
@@ -159,7 +159,7 @@ def _without_consequences(found: list[Finding]) -> list[Finding]:
     return [finding for finding in distinct.values() if finding["code"] not in explained]
 
 
-def watch_endpoint(node: Node) -> None:
+def watch_endpoint(node: NodeParts) -> None:
     """Tries the embeddings endpoint in the background, so that an idle node notices its outage.
 
     Only scrapes call this: a node that nobody monitors should not pay for requests.
@@ -169,7 +169,7 @@ def watch_endpoint(node: Node) -> None:
         node.nursery.start_soon(embedder.try_model, node)
 
 
-def _defect_findings(node: Node) -> list[Finding]:
+def _defect_findings(node: NodeParts) -> list[Finding]:
     count = node.metrics.counts["events_failed"]
     if not count:
         return []

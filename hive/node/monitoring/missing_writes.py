@@ -9,10 +9,10 @@ from collections.abc import Callable
 from typing import Final
 
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.later_catch_up import State
 from hive.node.monitoring import backlog
 from hive.node.monitoring.federation import recovery
-from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.reporting.findings import Code, Finding
 from hive.policy.regions import admits
@@ -37,7 +37,7 @@ _POLICIES_PENDING: Final = Code.POLICIES_PENDING.finding(
 )
 
 
-def findings(node: Node, namespace: str, may_read: MayRead) -> list[Finding]:
+def findings(node: NodeParts, namespace: str, may_read: MayRead) -> list[Finding]:
     """For a read at or below `namespace`, which is "" for a read of everything."""
     policies = node.access.policies
     found = _residency_findings(node, namespace, may_read)
@@ -51,13 +51,13 @@ def findings(node: Node, namespace: str, may_read: MayRead) -> list[Finding]:
     return found + _quota_findings(node, may_read)
 
 
-def _offline_findings(node: Node) -> list[Finding]:
+def _offline_findings(node: NodeParts) -> list[Finding]:
     """A command that runs without a node has no contacts, so it knows only of an expired record."""
     is_valid = node.records.live_chain(node.own.record, clocks.read()) is not None
     return [] if is_valid or not node.governance.has_other_nodes() else [_OUT_OF_CONTACT]
 
 
-def _catch_up_findings(node: Node, may_read: MayRead) -> list[Finding]:
+def _catch_up_findings(node: NodeParts, may_read: MayRead) -> list[Finding]:
     catch_up = node.networking.listener.catch_up
     state = State.CURRENT if node.pool else catch_up.own_state()  # a pool's reads wait for a lease
     if state is State.CURRENT:
@@ -67,7 +67,7 @@ def _catch_up_findings(node: Node, may_read: MayRead) -> list[Finding]:
     return [_OUT_OF_CONTACT if state is State.CUT_OFF else _CATCHING_UP]
 
 
-def _backlog_findings(node: Node, may_read: MayRead) -> list[Finding]:
+def _backlog_findings(node: NodeParts, may_read: MayRead) -> list[Finding]:
     """A partner's load must not add warnings to the private reads of an only node."""
     if not node.networking.listener.catch_up.has_backlog:
         return []
@@ -75,13 +75,13 @@ def _backlog_findings(node: Node, may_read: MayRead) -> list[Finding]:
     return backlog.findings(node) if has_own_contact or _reads_shared(node, may_read) else []
 
 
-def _reads_shared(node: Node, may_read: MayRead) -> bool:
+def _reads_shared(node: NodeParts, may_read: MayRead) -> bool:
     access = node.access
     prefixes = access.holders.prefixes(node.own.org)
     return any(may_read(prefix) and not access.is_private(prefix) for prefix in prefixes)
 
 
-def _quota_findings(node: Node, may_read: MayRead) -> list[Finding]:
+def _quota_findings(node: NodeParts, may_read: MayRead) -> list[Finding]:
     incomplete = node.networking.listener.catch_up.incomplete_namespaces
     if not (names := sorted(filter(may_read, incomplete))):
         return []
@@ -95,7 +95,7 @@ def _quota_findings(node: Node, may_read: MayRead) -> list[Finding]:
     ]
 
 
-def _residency_findings(node: Node, namespace: str, may_read: MayRead) -> list[Finding]:
+def _residency_findings(node: NodeParts, namespace: str, may_read: MayRead) -> list[Finding]:
     """A wider read lacks the namespaces of other regions by design, so it gets no warning for them.
 
     The exception is a rule of this node's settings that the other nodes evidently do not share.
@@ -122,7 +122,7 @@ def _residency_findings(node: Node, namespace: str, may_read: MayRead) -> list[F
     ]
 
 
-def _is_disputed(node: Node, prefix: str) -> bool:
+def _is_disputed(node: NodeParts, prefix: str) -> bool:
     """Whether another member of the pool holds the prefix, or its rule allows no known node."""
     access = node.access
     if access.rules.of(prefix).is_set_by_policy:

@@ -8,10 +8,10 @@ from typing import Final
 
 from hive.addresses import is_numeric
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.monitoring.federation.recovery import own_identities
 from hive.node.network.fallback import UDP
 from hive.node.network.reachability import isolation
-from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.reporting.findings import Code, Finding, sentence
 from hive.node.reporting.logs import described
@@ -22,7 +22,7 @@ from hive.wire.version import OWN, UPGRADE_HINT
 ADDRESSES_SHOWN_MAX: Final = 4
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """All findings about the network, in no particular order."""
     checks = (
         _alone,
@@ -38,12 +38,12 @@ def findings(node: Node) -> list[Finding]:
     return [finding for check in checks for finding in check(node)]
 
 
-def paths(node: Node) -> dict[str, int]:
+def paths(node: NodeParts) -> dict[str, int]:
     """How many live peers are reached by each path: `udp`, `tcp` or `proxy`."""
     return dict(sorted(Counter(path for _, path in _live_paths(node)).items()))
 
 
-def release_advice(node: Node) -> list[str]:
+def release_advice(node: NodeParts) -> list[str]:
     """Names the peers that were last seen with an older release."""
     older = [
         f"{each.chain.org_name}/{each.chain.name} (protocol {each.version})"
@@ -54,13 +54,13 @@ def release_advice(node: Node) -> list[str]:
     return [f"{text} {listed_names(older)}."] if older else []
 
 
-def _live_paths(node: Node) -> list[tuple[str, str]]:
+def _live_paths(node: NodeParts) -> list[tuple[str, str]]:
     """The name and path of each live peer."""
     live = [each for each in node.network.contacts() if each.is_reached and not each.is_dead]
     return [(each.chain.name, node.networking.listener.path_of(each.peer)) for each in live]
 
 
-def _udp_blocked(node: Node) -> list[Finding]:
+def _udp_blocked(node: NodeParts) -> list[Finding]:
     tunnelled = [f"{name} by {path}" for name, path in _live_paths(node) if path not in (UDP, "")]
     if not tunnelled:
         return []
@@ -75,7 +75,7 @@ def _udp_blocked(node: Node) -> list[Finding]:
     ]
 
 
-def _proxy_failed(node: Node) -> list[Finding]:
+def _proxy_failed(node: NodeParts) -> list[Finding]:
     if (error := node.networking.listener.streams.proxy_error) is None:
         return []
     return [
@@ -88,7 +88,7 @@ def _proxy_failed(node: Node) -> list[Finding]:
     ]
 
 
-def _alone(node: Node) -> list[Finding]:
+def _alone(node: NodeParts) -> list[Finding]:
     """Reports a node that reaches none of its peers, unless an invalid own record explains it."""
     counts = node.records.live_chain(node.own.record, clocks.read()) is not None
     is_online = node.driver.datagrams is not None
@@ -122,7 +122,7 @@ def _alone(node: Node) -> list[Finding]:
     ]
 
 
-def _is_last_node(node: Node) -> bool:
+def _is_last_node(node: NodeParts) -> bool:
     """Whether every partner and every other node was removed, although their addresses remain."""
     own = node.own
     gone_count = len(departures(node.trust))
@@ -135,14 +135,14 @@ def _is_last_node(node: Node) -> bool:
     return knows_all and bool(others or gone_count) and all(entry.is_removed for entry in others)
 
 
-def _knows_others(node: Node) -> bool:
+def _knows_others(node: NodeParts) -> bool:
     """Whether the federation has other nodes with valid records."""
     active = node.roster.active(clocks.read().wall_us // 1_000)
     own = own_identities(node)
     return any(member.node not in own for member in active)
 
 
-def _unresolved(node: Node) -> list[Finding]:
+def _unresolved(node: NodeParts) -> list[Finding]:
     if not (reason := node.networking.addresses.lookup_error):
         return []
     return [
@@ -154,7 +154,7 @@ def _unresolved(node: Node) -> list[Finding]:
     ]
 
 
-def _apart(node: Node) -> list[Finding]:
+def _apart(node: NodeParts) -> list[Finding]:
     apart = None if node.driver.datagrams is None else node.driver.datagrams.apart
     if apart is None:
         return []
@@ -168,7 +168,7 @@ def _apart(node: Node) -> list[Finding]:
     ]
 
 
-def _crowded(node: Node) -> list[Finding]:
+def _crowded(node: NodeParts) -> list[Finding]:
     cell = node.network.topology.cell
     if not cell.is_full:
         return []
@@ -181,7 +181,7 @@ def _crowded(node: Node) -> list[Finding]:
     ]
 
 
-def _beyond_interest(node: Node) -> list[Finding]:
+def _beyond_interest(node: NodeParts) -> list[Finding]:
     interest = node.network.interest
     extra = list(filter(node.settings.is_outside_strict_interest, interest))
     if not extra:
@@ -197,7 +197,7 @@ def _beyond_interest(node: Node) -> list[Finding]:
     ]
 
 
-def _small_buffer(node: Node) -> list[Finding]:
+def _small_buffer(node: NodeParts) -> list[Finding]:
     datagrams, wanted = node.driver.datagrams, UdpConfig().buffer_bytes
     granted = datagrams.receive_buffer_bytes if datagrams else None
     if granted is None or granted >= wanted:
@@ -215,7 +215,7 @@ def _small_buffer(node: Node) -> list[Finding]:
     ]
 
 
-def _exposed(node: Node) -> list[Finding]:
+def _exposed(node: NodeParts) -> list[Finding]:
     if node.settings.network != "lan":
         return []
     hosts = {each.endpoint.host for each in node.network.contacts() if each.is_reached}

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.reporting.findings import Code, Finding
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """A warning for the refused writes, and one for those that wait. Call it on the event loop."""
     writes = node.outbox.entries.values()
     refused_count = sum(bool(each.write.refusal) for each in writes)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.credentials.tokens import CONFIRM_STEPS
 from hive.node.issuer.service import UNCONFIRMED
 from hive.node.monitoring.federation.fleet import is_removed
 from hive.node.monitoring.resources import disk
-from hive.node.node import Node
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
 from hive.protocol.refusals import Refusal
 from hive.wire.clock import HLC_AHEAD_MS_MAX, iso_time
@@ -30,13 +30,13 @@ _READS_ENDED: Final = Code.OFFLINE_WINDOW_ENDED.finding(
 )
 
 
-def is_valid(node: Node) -> bool:
+def is_valid(node: NodeParts) -> bool:
     """A renewal that cannot save its key leaves the node presenting its former record."""
     presented = node.networking.listener.presented_record
     return node.records.live_chain(presented or node.own.record) is not None
 
 
-def outage_findings(node: Node) -> list[Finding]:
+def outage_findings(node: NodeParts) -> list[Finding]:
     """The outages that follow from an expired record. Other nodes refuse such a record."""
     found = []
     if not is_valid(node) and not is_removed(node):
@@ -47,14 +47,14 @@ def outage_findings(node: Node) -> list[Finding]:
     return [stopping(_RECOVERING, READS)] if is_recovering else []
 
 
-def _disk_findings(node: Node) -> list[Finding]:
+def _disk_findings(node: NodeParts) -> list[Finding]:
     failures = disk.failures(node)
     if not (failures and node.governance.has_other_nodes()):
         return []
     return [stopping({**found, "cause": _EXPIRED_BY_DISK}, READS, WRITES) for found in failures]
 
 
-def _ended_read_findings(node: Node) -> list[Finding]:
+def _ended_read_findings(node: NodeParts) -> list[Finding]:
     agent = node.agents.find(node.settings.agent)
     record = (node.agents.record_of(agent) if agent else None) or node.own.record
     has_ended = isinstance(node.records.agent_chain(record, clocks.read(), reads=True), Refusal)
@@ -63,7 +63,7 @@ def _ended_read_findings(node: Node) -> list[Finding]:
     return [stopping(found, READS, WRITES) for found in clock_findings(node) or [_READS_ENDED]]
 
 
-def clock_findings(node: Node) -> list[Finding]:
+def clock_findings(node: NodeParts) -> list[Finding]:
     """Reports a clock that is behind the start of the node's own records."""
     now_ms = clocks.now_ms()
     chain = node.trust.chain_of(node.own.record)
@@ -83,13 +83,13 @@ def clock_findings(node: Node) -> list[Finding]:
     ]
 
 
-def renewal_obstacle(node: Node) -> Finding | None:
+def renewal_obstacle(node: NodeParts) -> Finding | None:
     """What keeps this node from renewing its record, if the node knows that."""
     failures = [] if is_valid(node) else disk.failures(node)
     return next(iter(failures + declined_findings(node)), None)
 
 
-def declined_findings(node: Node) -> list[Finding]:
+def declined_findings(node: NodeParts) -> list[Finding]:
     """The issuer's reason comes from an unauthenticated stream, so only the detail quotes it."""
     if not (reason := node.renewer.declined_reason) or is_removed(node):
         return []

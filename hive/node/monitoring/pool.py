@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.pool import readiness
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
@@ -12,7 +12,7 @@ from hive.protocol.certified_log.entries import Voter
 from hive.protocol.certified_log.quorum import quorum_size
 
 
-def status(node: Node) -> View:
+def status(node: NodeParts) -> View:
     """The key `pool`, if the node has the setting."""
     if (pool := node.pool) is None:
         stopped = {"name": node.settings.http_pool, "primary": "", "is_ready": False, "nodes": []}
@@ -32,7 +32,7 @@ def status(node: Node) -> View:
     return {"pool": {"name": pool.name, "primary": primary, "is_ready": is_ready, "nodes": nodes}}
 
 
-def outage_findings(node: Node) -> list[Finding]:
+def outage_findings(node: NodeParts) -> list[Finding]:
     if node.pool is None or node.stop.is_set():
         return []
     if (obstacle := readiness.obstacle(node.pool)) is None:
@@ -41,7 +41,7 @@ def outage_findings(node: Node) -> list[Finding]:
     return [stopping(code.finding(cause, remedy, detail, "error"), READS, WRITES)]
 
 
-def disk_findings(node: Node) -> list[Finding]:
+def disk_findings(node: NodeParts) -> list[Finding]:
     """A failing node that the others cannot replace stays ready for reads."""
     pool = node.pool
     if pool is None or not pool.watchdog.failure or pool.membership.is_sidelined:
@@ -50,7 +50,7 @@ def disk_findings(node: Node) -> list[Finding]:
     return [stopping(code.finding(cause, remedy, detail, "error"), WRITES)]
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     if (pool := node.pool) is None:
         return []
     members = pool.membership.members
@@ -74,7 +74,7 @@ def findings(node: Node) -> list[Finding]:
     return found
 
 
-def _voter_findings(node: Node, members: Sequence[Voter]) -> list[Finding]:
+def _voter_findings(node: NodeParts, members: Sequence[Voter]) -> list[Finding]:
     """Names this organisation's voters if the governance log cannot do without one of them."""
     if len(members) < 3 or not node.governance.is_enabled:
         return []

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from hive.node import clocks
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import Code, Finding
@@ -52,7 +52,7 @@ _TEXTS: Final = {
 }
 
 
-def catch_up(node: Node) -> View:
+def catch_up(node: NodeParts) -> View:
     """Counts deltas. `remaining` can still grow while `is_comparing`."""
     fetched_count, remaining = node.network.catch_up()
     return {
@@ -64,7 +64,7 @@ def catch_up(node: Node) -> View:
     }
 
 
-def stalled(node: Node) -> list[View]:
+def stalled(node: NodeParts) -> list[View]:
     """The oldest stalls of each kind."""
     now_us, stalls = clocks.read().monotonic_us, node.network.stalls()
     stalls.sort(key=lambda each: each.since_us)
@@ -80,14 +80,14 @@ def stalled(node: Node) -> list[View]:
     ]
 
 
-def stalled_seconds(node: Node) -> dict[str, int]:
+def stalled_seconds(node: NodeParts) -> dict[str, int]:
     """The age of the oldest stall of each kind, or 0."""
     now_us, stalls = clocks.read().monotonic_us, node.network.stalls()
     ages = {work: [now_us - x.since_us for x in stalls if x.work is work] for work in Work}
     return {str(work): max(found, default=0) // SECOND_US for work, found in ages.items()}
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     return [
         _CODES[each["work"]].finding(
             cause=_TEXTS[each["work"]][0],
@@ -99,7 +99,7 @@ def findings(node: Node) -> list[Finding]:
     ]
 
 
-def _names(node: Node, peers: Iterable[PeerId]) -> list[str]:
+def _names(node: NodeParts, peers: Iterable[PeerId]) -> list[str]:
     """As `ORG/NODE`."""
     if not (wanted := list(peers)):
         return []

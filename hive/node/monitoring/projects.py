@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Final
 
 from hive.memory.sharing import State, pause_cause, pause_remedy, project_in, state_of
+from hive.node.assembly.parts import NodeParts
 from hive.node.captures.capture_failures import FOLDER, failures
-from hive.node.node import Node
 from hive.node.projects.aliases import alias_notice, hidden_namespaces, real_namespace
 from hive.node.projects.bindings import facts_of
 from hive.node.reporting.findings import Code, Finding
@@ -16,7 +16,7 @@ _AWAIT_REMEDY: Final = "Start the machines that it waits for. The pause then end
 _DEPARTED_REMEDY: Final = "Follow the remedy for the departure."
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     found = []
     facts = facts_of(node, node.settings.namespace)
     for entry in node.projects.current:

@@ -16,13 +16,13 @@ from hive import system
 from hive.federation.renewal import ends_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.config import MIB
 from hive.node.monitoring import backlog, health, progress
 from hive.node.monitoring.currency import is_ready_for_reads
 from hive.node.monitoring.federation import expiry, fleet, partners, renewals
 from hive.node.monitoring.resources import custody
 from hive.node.monitoring.resources.shares import held_back_flags
-from hive.node.node import Node
 from hive.node.reporting.calls import BUCKETS_S, CallStatistics
 from hive.node.reporting.findings import Code
 from hive.protocol import events as ev
@@ -94,12 +94,12 @@ def by_both(
     return MetricFamily(name, kind, help, samples)
 
 
-def exposition(node: Node) -> str:
+def exposition(node: NodeParts) -> str:
     """All of the node's metrics in the Prometheus text format."""
     return "".join(family.text() for part in _PARTS for family in part(node))
 
 
-def _health(node: Node) -> Iterator[MetricFamily]:
+def _health(node: NodeParts) -> Iterator[MetricFamily]:
     is_up = node.driver.datagrams is not None  # False if a command opened the store itself
     yield one("hive_up", "gauge", "1 if the node is running and listens for peers.", int(is_up))
     ready = int(is_up and health.is_ready(node))
@@ -117,7 +117,7 @@ def _health(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _findings(node: Node) -> MetricFamily:
+def _findings(node: NodeParts) -> MetricFamily:
     """The codes that alerts select are always exported, the others while they apply."""
     dependencies = {code.label: code.value.dependency for code in Code}
     counts = Counter({code.label: 0 for code in Code if code.value.is_always_exported})
@@ -130,7 +130,7 @@ def _findings(node: Node) -> MetricFamily:
     return MetricFamily("hive_health_findings", "gauge", description, samples)
 
 
-def _roster(node: Node) -> Iterator[MetricFamily]:
+def _roster(node: NodeParts) -> Iterator[MetricFamily]:
     absent, lost, use = fleet.absent(node), fleet.lost_voters(node), fleet.quota_use(node)
     yield one("hive_roster_absent", "gauge", "Members that are out of contact.", len(absent))
     yield one("hive_roster_voters_lost", "gauge", "Voters that are out of contact.", len(lost))
@@ -143,7 +143,7 @@ def _roster(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _ingress(node: Node) -> Iterator[MetricFamily]:
+def _ingress(node: NodeParts) -> Iterator[MetricFamily]:
     metrics = node.metrics
     refused = tuple(
         ((("step", str(reason.step)), ("reason", code)), metrics.refused[code])
@@ -163,7 +163,7 @@ def _ingress(node: Node) -> Iterator[MetricFamily]:
     yield one("hive_ingress_forks", "gauge", "Fork proofs stored.", forks)
 
 
-def _waiting(node: Node) -> Iterator[MetricFamily]:
+def _waiting(node: NodeParts) -> Iterator[MetricFamily]:
     shed_count = node.metrics.counts["http_calls_shed"]
     yield one("hive_http_shed_total", "counter", "HTTP calls refused for load.", shed_count)
     waiting, orphans, drafts = node.facades.statistics.queues()
@@ -179,7 +179,7 @@ def _waiting(node: Node) -> Iterator[MetricFamily]:
     yield one("hive_authorship_drafts", "gauge", "Local writes queued for ingress.", drafts)
 
 
-def _governance(node: Node) -> Iterator[MetricFamily]:
+def _governance(node: NodeParts) -> Iterator[MetricFamily]:
     log = node.governance
     yield one(
         "hive_governance_enabled", "gauge", "1 if governance is enabled.", int(log.is_enabled)
@@ -189,7 +189,7 @@ def _governance(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _custody(node: Node) -> Iterator[MetricFamily]:
+def _custody(node: NodeParts) -> Iterator[MetricFamily]:
     devices = custody.status(node)
     down = {each["device"] for each in devices if each["state"] != "ready"}
     up = {each["device"]: int(each["device"] not in down) for each in devices}
@@ -199,7 +199,7 @@ def _custody(node: Node) -> Iterator[MetricFamily]:
         yield by(f"hive_custody_{name}_total", "counter", help, "device", counts)
 
 
-def _costs(node: Node) -> Iterator[MetricFamily]:
+def _costs(node: NodeParts) -> Iterator[MetricFamily]:
     statistics = node.facades.statistics
     budgets = [statistics.budget_of(each.peer) for each in node.network.contacts()]
     yield by(
@@ -234,7 +234,7 @@ def _costs(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _membership(node: Node) -> Iterator[MetricFamily]:
+def _membership(node: NodeParts) -> Iterator[MetricFamily]:
     news = node.metrics.counts
     groups = {level.name.lower(): node.facades.statistics.group(level) for level in _GROUPS}
     members = {name: group.states for name, group in groups.items()}
@@ -257,7 +257,7 @@ def _membership(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _hierarchy(node: Node) -> Iterator[MetricFamily]:
+def _hierarchy(node: NodeParts) -> Iterator[MetricFamily]:
     hierarchy = node.network.topology
     speaks = {"cell": int(hierarchy.is_super_peer), "cluster": int(hierarchy.is_region_peer)}
     yield by(
@@ -267,7 +267,7 @@ def _hierarchy(node: Node) -> Iterator[MetricFamily]:
     yield by("hive_hierarchy_rings", "gauge", "1 if this node is in the ring.", "level", rings)
 
 
-def _introduction(node: Node) -> Iterator[MetricFamily]:
+def _introduction(node: NodeParts) -> Iterator[MetricFamily]:
     known = node.network.contacts()
     states = {
         "known": len(known),
@@ -277,7 +277,7 @@ def _introduction(node: Node) -> Iterator[MetricFamily]:
     yield by("hive_introduction_contacts", "gauge", "Contacts, by state.", "state", states)
 
 
-def _discovery(node: Node) -> Iterator[MetricFamily]:
+def _discovery(node: NodeParts) -> Iterator[MetricFamily]:
     discovery = node.facades.statistics.discovery()
     yield one(
         "hive_discovery_contacts",
@@ -305,7 +305,7 @@ def _discovery(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _providers(node: Node) -> Iterator[MetricFamily]:
+def _providers(node: NodeParts) -> Iterator[MetricFamily]:
     providers = node.facades.statistics.providers()
     names, counts = providers.name_counts, providers.events
     yield by("hive_providers_names", "gauge", "Names provided and names looked up.", "what", names)
@@ -318,7 +318,7 @@ def _providers(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _replication(node: Node) -> Iterator[MetricFamily]:
+def _replication(node: NodeParts) -> Iterator[MetricFamily]:
     replication = node.facades.statistics.replication()
     yield by_both(
         "hive_dissemination_neighbours",
@@ -350,7 +350,7 @@ def _replication(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _trust(node: Node) -> Iterator[MetricFamily]:
+def _trust(node: NodeParts) -> Iterator[MetricFamily]:
     counts = node.metrics.counts
     outcomes = {name: counts[f"records_{name}"] for name in ("admitted", "refused")}
     yield by("hive_trust_records_total", "counter", "Trust records received.", "outcome", outcomes)
@@ -391,7 +391,7 @@ def _trust(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _backlog(node: Node) -> Iterator[MetricFamily]:
+def _backlog(node: NodeParts) -> Iterator[MetricFamily]:
     found = backlog.measure(node)
     yield one(
         "hive_backlog_behind",
@@ -413,7 +413,7 @@ def _backlog(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _inbox(node: Node) -> Iterator[MetricFamily]:
+def _inbox(node: NodeParts) -> Iterator[MetricFamily]:
     inbox = node.driver.inbox
     yield one("hive_transport_inbox_events", "gauge", "Events queued for the peer.", len(inbox))
     yield one(
@@ -424,7 +424,7 @@ def _inbox(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _transport(node: Node) -> Iterator[MetricFamily]:
+def _transport(node: NodeParts) -> Iterator[MetricFamily]:
     datagrams, links = node.driver.datagrams, node.driver.links
     if datagrams is not None:
         drops = datagrams.machine.drops
@@ -482,7 +482,7 @@ def _transport(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _store(node: Node) -> Iterator[MetricFamily]:
+def _store(node: NodeParts) -> Iterator[MetricFamily]:
     usage = node.store.usage()
     bytes_by = {"used": usage.bytes_used, "max": usage.bytes_max}
     yield by("hive_store_bytes", "gauge", "Store file size and limit.", "what", bytes_by)
@@ -495,7 +495,7 @@ def _store(node: Node) -> Iterator[MetricFamily]:
     yield one("hive_store_namespaces", "gauge", "Namespaces held.", len(tuple(spaces)))
 
 
-def _calls(node: Node) -> Iterator[MetricFamily]:
+def _calls(node: NodeParts) -> Iterator[MetricFamily]:
     calls = {name: CallStatistics() for name in _MAIN_OPERATIONS} | dict(node.metrics.calls)
     counts = {name: statistics.count for name, statistics in calls.items()}
     yield by("hive_calls_total", "counter", "Finished calls, failed ones too.", "operation", counts)
@@ -516,7 +516,7 @@ def _calls(node: Node) -> Iterator[MetricFamily]:
     yield one("hive_calls_queued", "gauge", "Calls waiting for a turn.", node.calls.queued_count)
 
 
-def _connections(node: Node) -> Iterator[MetricFamily]:
+def _connections(node: NodeParts) -> Iterator[MetricFamily]:
     slots = node.connections
     yield one("hive_connections_open", "gauge", "Connections of clients.", slots.count)
     yield one("hive_connections_limit", "gauge", "Limit of connections of clients.", slots.limit)
@@ -532,7 +532,7 @@ def _histogram(operation: str, calls: CallStatistics) -> Iterator[tuple[str, Lab
     yield "_count", (label,), sum(calls.buckets)
 
 
-def _indexes(node: Node) -> Iterator[MetricFamily]:
+def _indexes(node: NodeParts) -> Iterator[MetricFamily]:
     backlogs = {"search": node.indexer.backlog_count, "graph": node.graph.backlog_count}
     if node.storage.postgres:
         backlogs["postgres"] = node.storage.postgres.backlog_count
@@ -549,13 +549,13 @@ def _indexes(node: Node) -> Iterator[MetricFamily]:
     )
 
 
-def _disk(node: Node) -> Iterator[MetricFamily]:
+def _disk(node: NodeParts) -> Iterator[MetricFamily]:
     size_bytes, free_bytes = node.store.volume_space()
     yield one("hive_disk_free_bytes", "gauge", "Free space on the store's volume.", free_bytes)
     yield one("hive_disk_size_bytes", "gauge", "Size of the store's volume.", size_bytes)
 
 
-def _process(node: Node) -> Iterator[MetricFamily]:
+def _process(node: NodeParts) -> Iterator[MetricFamily]:
     """The help texts are Prometheus's standard ones. A textfile collector rejects others."""
     import psutil  # only a scrape needs it
 
@@ -605,7 +605,7 @@ _KINDS: Final = {
     ev.SMALL_TALK: "small_talk",
 }
 _GROUPS: Final = (Level.CELL, Level.CLUSTER, Level.REGION)
-_PARTS: Final[tuple[Callable[[Node], Iterator[MetricFamily]], ...]] = (
+_PARTS: Final[tuple[Callable[[NodeParts], Iterator[MetricFamily]], ...]] = (
     *(
         _health,
         _roster,

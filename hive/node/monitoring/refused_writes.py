@@ -8,10 +8,10 @@ from typing import Final
 
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.identity import removal
 from hive.node.monitoring import own_record, writes
 from hive.node.monitoring.federation.fleet import is_removed
-from hive.node.node import Node
 from hive.node.reporting.findings import (
     READS,
     WRITES,
@@ -36,7 +36,7 @@ NO_AGENT: Final = "This node has no agent, so it cannot write or recall memories
 
 
 def write_findings(
-    node: Node, namespaces: Sequence[str] = (), *, all_agents: bool = True
+    node: NodeParts, namespaces: Sequence[str] = (), *, all_agents: bool = True
 ) -> list[Finding]:
     """The findings about refused writes, by default to each of the default agent's prefixes.
 
@@ -82,7 +82,7 @@ def write_findings(
 
 
 def _unusable_agents(
-    node: Node, agents: Mapping[Inception, RecordId], expired_agent: Reason
+    node: NodeParts, agents: Mapping[Inception, RecordId], expired_agent: Reason
 ) -> list[Finding]:
     now = clocks.read()
     found = []
@@ -102,7 +102,7 @@ def _unusable_agents(
 
 
 def _namespace_findings(
-    node: Node, outcomes: Mapping[str, Refusal | None], reported: Sequence[Finding]
+    node: NodeParts, outcomes: Mapping[str, Refusal | None], reported: Sequence[Finding]
 ) -> list[Finding]:
     """The refusals that no finding about the whole node explains.
 
@@ -127,7 +127,7 @@ def _namespace_findings(
     return found
 
 
-def _agent_findings(node: Node) -> list[Finding]:
+def _agent_findings(node: NodeParts) -> list[Finding]:
     """Reports that the node has no agent, or lacks the one that its settings name."""
     wanted = node.settings.agent
     if node.agents.find(wanted) if wanted else node.records.local_agents:
@@ -146,7 +146,7 @@ def _agent_findings(node: Node) -> list[Finding]:
     ]
 
 
-def agent_remedy(node: Node) -> str:
+def agent_remedy(node: NodeParts) -> str:
     """The hint for getting an agent, which depends on whether this node may issue one."""
     if node.identity.issuer_service.agent_parent() is not None:
         return "issue one: `hive agent issue NAME`"
@@ -157,7 +157,7 @@ def agent_remedy(node: Node) -> str:
     )
 
 
-def _ended_by(node: Node, record: RecordId, otherwise: Reason) -> Reason:
+def _ended_by(node: NodeParts, record: RecordId, otherwise: Reason) -> Reason:
     """Why a record is invalid: a revocation, which renewal cannot fix, or else `otherwise`."""
     chain = node.trust.chain_of(record)
     if chain is None or not node.trust.is_locally_revoked(chain):

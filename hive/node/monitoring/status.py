@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from hive.addresses import format_address
+from hive.node.assembly.parts import NodeParts
 from hive.node.monitoring import backlog, pool, progress, writes
 from hive.node.monitoring.federation import (
     membership,
@@ -12,7 +13,6 @@ from hive.node.monitoring.federation import (
 from hive.node.monitoring.resources import connections, custody, erasure, postgres, shares
 from hive.node.monitoring.resources.embedder import embedder_status
 from hive.node.monitoring.topology import state_of
-from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
 from hive.protocol.erasure.receipts import Progress
@@ -24,12 +24,12 @@ from hive.wire.ids import Digest
 DAY_MS: Final = 86_400_000
 
 
-def held(node: Node) -> Digest:
+def held(node: NodeParts) -> Digest:
     """One digest over all stored namespaces."""
     return node.store.replica_digest(node.store.namespaces())
 
 
-def shared(node: Node, held: Digest) -> Digest:
+def shared(node: NodeParts, held: Digest) -> Digest:
     """The digest of the namespaces that every node may hold: comparable across organisations."""
     stored = node.store.namespaces()
     names = tuple(
@@ -40,7 +40,7 @@ def shared(node: Node, held: Digest) -> Digest:
     return held if names == stored else node.store.replica_digest(names)
 
 
-def status(node: Node, held: Digest) -> View:
+def status(node: NodeParts, held: Digest) -> View:
     """The report of `hive status`."""
     providers = node.facades.statistics.providers()
     usage, root = node.store.usage(), node.trust.root
@@ -111,12 +111,12 @@ def status(node: Node, held: Digest) -> View:
     }
 
 
-def _org_name(node: Node) -> str:
+def _org_name(node: NodeParts) -> str:
     chain = node.trust.chain_of(node.own.record)
     return chain.org_name if chain else ""
 
 
-def peers(node: Node) -> list[View]:
+def peers(node: NodeParts) -> list[View]:
     """Every contact with its state."""
     listed, labels = [], NodeLabels(node.trust)
     for known in node.network.contacts():
@@ -142,7 +142,7 @@ def peers(node: Node) -> list[View]:
     return listed
 
 
-def metrics(node: Node) -> View:
+def metrics(node: NodeParts) -> View:
     """The counters of all components."""
     found: dict[str, Any] = node.metrics.snapshot()
     statistics = node.facades.statistics
@@ -164,7 +164,7 @@ def metrics(node: Node) -> View:
     return found
 
 
-def _policy_status(node: Node) -> View:
+def _policy_status(node: NodeParts) -> View:
     """A handover is listed until its text has left the node's files."""
     found = node.facades.diagnostics.policy_status()
     transferring = {handover["namespace"] for handover in found["handover"]}

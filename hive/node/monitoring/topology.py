@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
 from hive.protocol.membership.messages import Standing
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from hive.protocol.membership.hierarchy import Hierarchy
 
 
-def tree(node: Node) -> View:
+def tree(node: NodeParts) -> View:
     """All known cells by region and cluster, with their members and super-peers."""
     hierarchy = node.network.topology
     labels = NodeLabels(node.trust)
@@ -39,7 +39,7 @@ def tree(node: Node) -> View:
     }
 
 
-def _cluster(node: Node, name: str, cells: list[Place], labels: NodeLabels) -> View:
+def _cluster(node: NodeParts, name: str, cells: list[Place], labels: NodeLabels) -> View:
     hierarchy = node.network.topology
     told = hierarchy.outlines.of(Level.REGION, cells[0])
     return {
@@ -51,7 +51,7 @@ def _cluster(node: Node, name: str, cells: list[Place], labels: NodeLabels) -> V
     }
 
 
-def _cell(node: Node, place: Place, labels: NodeLabels) -> View:
+def _cell(node: NodeParts, place: Place, labels: NodeLabels) -> View:
     hierarchy = node.network.topology
     is_own, speakers = place == hierarchy.place, hierarchy.super_peers(place)
     told = hierarchy.outlines.of(Level.CLUSTER, place)
@@ -67,7 +67,7 @@ def _cell(node: Node, place: Place, labels: NodeLabels) -> View:
     }
 
 
-def state_of(node: Node, peer: PeerId) -> str:
+def state_of(node: NodeParts, peer: PeerId) -> str:
     """The peer's membership state, or `contact` if it is in none of this node's groups."""
     standing = node.network.topology.standing(peer)
     if standing is None or standing == Standing.INTRODUCED:
@@ -77,7 +77,7 @@ def state_of(node: Node, peer: PeerId) -> str:
     return standing.name.lower()
 
 
-def _has_stopped(node: Node, peer: PeerId) -> bool:
+def _has_stopped(node: NodeParts, peer: PeerId) -> bool:
     """Whether a peer that left a group has also left the network.
 
     A running node leaves a ring when it loses its seat. If that is possible, it must also have
@@ -90,7 +90,7 @@ def _has_stopped(node: Node, peer: PeerId) -> bool:
     return contact is None or contact.has_ignored_greeting or not network.topology.has_rival(peer)
 
 
-def _members(node: Node, hierarchy: Hierarchy, place: Place) -> list[PeerId]:
+def _members(node: NodeParts, hierarchy: Hierarchy, place: Place) -> list[PeerId]:
     """The known members of a cell, dead ones included, with super-peers first."""
     known = [each.peer for each in node.network.contacts()]
     seen = dict.fromkeys((*hierarchy.super_peers(place), *hierarchy.cell_peers(place)))
@@ -100,7 +100,7 @@ def _members(node: Node, hierarchy: Hierarchy, place: Place) -> list[PeerId]:
     return list(seen)
 
 
-def _member(node: Node, peer: PeerId, is_super_peer: bool, labels: NodeLabels) -> View:
+def _member(node: NodeParts, peer: PeerId, is_super_peer: bool, labels: NodeLabels) -> View:
     known = node.network.contact(peer)
     is_own = peer == node.own.peer
     chain = node.trust.chain_of(node.own.record) if is_own else known.chain if known else None

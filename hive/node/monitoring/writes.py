@@ -19,10 +19,10 @@ from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Head
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.concurrency.waiting import until
 from hive.node.memories.admission import require_interest
 from hive.node.monitoring.federation.lost_voters import lease_remedy
-from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.presentation.views import View
 from hive.protocol import refusals
@@ -66,7 +66,7 @@ INTENDED: Final = (
 """Refusals that somebody configured, as opposed to outages."""
 
 
-def write_refusal(node: Node, agent: Inception, namespace: str) -> Refusal | None:
+def write_refusal(node: NodeParts, agent: Inception, namespace: str) -> Refusal | None:
     """Why a short `remember` would be refused now. Call it on the event loop."""
     if node.is_copy:
         return Refusal(COPIED_STORE)
@@ -76,7 +76,7 @@ def write_refusal(node: Node, agent: Inception, namespace: str) -> Refusal | Non
     return refusal and with_nodes(node, refusal, namespace)
 
 
-def _setting_refusal(node: Node, namespace: str) -> Refusal | None:
+def _setting_refusal(node: NodeParts, namespace: str) -> Refusal | None:
     """The checks of a write that precede ingress, and depend only on settings."""
     others = node.pool.voting.settings.of_others() if node.pool else ()
     try:
@@ -88,7 +88,7 @@ def _setting_refusal(node: Node, namespace: str) -> Refusal | None:
     return None
 
 
-def default_writes(node: Node, *, namespaces: Sequence[str] = ()) -> dict[str, Refusal | None]:
+def default_writes(node: NodeParts, *, namespaces: Sequence[str] = ()) -> dict[str, Refusal | None]:
     """The default agent's outcome by namespace; empty without an agent.
 
     Without `namespaces`, it tries the default one first, and then the agent's prefixes.
@@ -106,7 +106,7 @@ def default_writes(node: Node, *, namespaces: Sequence[str] = ()) -> dict[str, R
     return {name: write_refusal(node, agent, name) for name in names[:NAMESPACE_COUNT_MAX]}
 
 
-def writes_status(node: Node) -> View:
+def writes_status(node: NodeParts) -> View:
     """The `writes` section of `hive status`."""
     outcomes = default_writes(node)
     return {
@@ -119,7 +119,7 @@ def writes_status(node: Node) -> View:
     }
 
 
-async def await_first_lease(node: Node) -> None:
+async def await_first_lease(node: NodeParts) -> None:
     """Waits for the first lease, as a write would, if this node is offline and the only voter."""
     voters = node.governance.status().configuration.electorate
     if node.address or node.is_copy or voters != (node.own.peer,):
@@ -132,7 +132,7 @@ async def await_first_lease(node: Node) -> None:
     )
 
 
-def logs_ahead(node: Node) -> list[Head]:
+def logs_ahead(node: NodeParts) -> list[Head]:
     """This node's logs that end in the future, because its clock was ahead."""
     wall_us = clocks.read().wall_us
     if not is_too_far_ahead(node.store.newest_hlc(), wall_us):
@@ -141,7 +141,7 @@ def logs_ahead(node: Node) -> list[Head]:
     return [head for heads in own for head in heads if is_too_far_ahead(head.hlc, wall_us)]
 
 
-def with_nodes(node: Node, refusal: Refusal, namespace: str) -> Refusal:
+def with_nodes(node: NodeParts, refusal: Refusal, namespace: str) -> Refusal:
     """Adds to a refusal the names of this node and of the nodes that it is waiting for."""
     match refusal.reason:
         case refusals.NOT_FRESH:
@@ -159,11 +159,11 @@ def with_nodes(node: Node, refusal: Refusal, namespace: str) -> Refusal:
     return replace(refusal, detail="; ".join(filter(None, (refusal.detail, nodes))))
 
 
-def describe_voters(node: Node) -> str:
+def describe_voters(node: NodeParts) -> str:
     return node.governance.describe_voters()
 
 
-def describe_holders(node: Node, namespace: str) -> str:
+def describe_holders(node: NodeParts, namespace: str) -> str:
     """The other holders of a namespace, unreachable ones first."""
     others = [each for each in node.writes.holders(namespace) if each.peer != node.own.peer]
     labels, names = NodeLabels(node.trust), []
@@ -177,7 +177,7 @@ def describe_holders(node: Node, namespace: str) -> str:
     return described
 
 
-def _own_issuer_note(node: Node, namespace: str) -> str:
+def _own_issuer_note(node: NodeParts, namespace: str) -> str:
     """For a private namespace, names the one issuer that the node must reach (P19)."""
     own = node.trust.chain_of(node.own.record)
     if own is None or not node.access.is_private(namespace) or node.network.is_fresh_within_org():
@@ -185,7 +185,7 @@ def _own_issuer_note(node: Node, namespace: str) -> str:
     return f"; for the private namespace {namespace}, the issuer node of {own.org_name} is enough"
 
 
-def _silent_issuers(node: Node) -> str:
+def _silent_issuers(node: NodeParts) -> str:
     """Names the organisations whose freshness statements are missing.
 
     No record says which node holds an issuer's key, so all their known nodes are listed.

@@ -146,12 +146,14 @@ class RequestLedger:
         core: Core,
         store: LmdbStore,
         admit: Callable[[Sequence[bytes]], Awaitable[tuple[str, ...]]],
+        makers: Makers,
+        on_change: Callable[[], None],
     ) -> None:
         self._core, self._store, self.admit = core, store, admit
         self.founded = Founded(core.trust, ())
         self._lock = trio.Lock()
-        self.on_change: Callable[[], None] = lambda: None
-        self.makers: Makers | None = None
+        self._on_change = on_change
+        self.makers = makers
 
     @property
     def org_name(self) -> str:
@@ -203,16 +205,16 @@ class RequestLedger:
             PutMeta(NOTES_META, json.dumps(notes).encode()),
         ]
         await trio.to_thread.run_sync(self._store.apply, writes)
-        self.on_change()
+        self._on_change()
 
     def is_responsible(self, entry: Entry) -> bool:
         """Whether this node, and not one of its standbys, collects the entry's votes."""
-        return self.makers is None or self.makers.is_responsible(entry.maker)
+        return self.makers.is_responsible(entry.maker)
 
     def usable_invite(self, entry: Entry) -> OrgInvite | None:
         """Like `Entry.unused_invite`, but with what the other nodes know. It may have expired."""
         invite = entry.unused_invite
-        return None if invite and self.makers and self.makers.has_ended(invite.secret) else invite
+        return None if invite and self.makers.has_ended(invite.secret) else invite
 
     def _updated(self, request: Request) -> Request:
         """Re-evaluates a pending request against the current time and trust records."""
@@ -365,9 +367,9 @@ class RequestLedger:
         return seal_message(secret, TO_JOINER, body, clocks.entropy(NONCE_BYTES))
 
     async def _answer(self, known: Entry, untrusted: bytes) -> JoinAnswer | None:
-        makers = self.makers if known.unused_invite else None  # any standby may repeat an answer
+        is_first = known.unused_invite is not None  # any standby may repeat an answer
         try:
-            if makers and not await makers.should_answer(known.maker, known.changed_ms):
+            if is_first and not await self.makers.should_answer(known.maker, known.changed_ms):
                 return None
         except StateError as error:
             return JoinAnswer(PENDING, f"{error}; {error.hint}")

@@ -74,7 +74,6 @@ class Primary:
         self.stays_until_s = 0.0
         """A handover waits until then, for the second half of a client-signed write."""
         self.staging = Staging(node, table, self.replicate)
-        source.grant_lease = self._grant_lease
 
     @property
     def term(self) -> Term:
@@ -167,7 +166,7 @@ class Primary:
         heard = self._membership.heard.get(peer)
         return bool(heard and heard.hello and heard.hello.phase == Phase.STOPPED)
 
-    def _grant_lease(self, peer: PeerId, sent: Progress) -> int:
+    def grant_lease(self, peer: PeerId, sent: Progress) -> int:
         election = self._membership.election
         at_us = now_us()
         if not (election and self.has_lease(self.term, at_us) and sent.covers(self._acknowledged)):

@@ -59,8 +59,10 @@ class Pool:
         self.changed = self.voting.changed
         self.table = PoolTable(node.home.path)
         self.fetchers: dict[PeerId, Fetcher] = {}
-        self.source = Source(node, self.voting, self.table)
-        self.primary = Primary(node, self.voting, self.source, self.table, self.fetchers)
+        self.source: Source = Source(
+            node, self.voting, self.table, lambda peer, sent: self.primary.grant_lease(peer, sent)
+        )
+        self.primary: Primary = Primary(node, self.voting, self.source, self.table, self.fetchers)
         self.positions = FeedPositions(
             node.store, self.membership, self.channel, self.source, self.fetchers
         )
@@ -78,8 +80,6 @@ class Pool:
         self._unused_marks: list[DropMeta] = []
         self.router: object = None
         """Belongs to `hive.api.pool`."""
-        node.access.pool_regions = self.voting.settings.common_regions
-        node.networking.listener.take_frame = self.channel.take
         self.channel.listen(LastTakeover, self.source.note_takeover)
         self.channel.serve(Fetch, self.source.fetch)
         self.channel.serve(WantDeltas, self.source.deltas)

@@ -64,14 +64,20 @@ class Follower:
 
 
 class Source:
-    def __init__(self, node: PoolHost, voting: Voting, table: PoolTable) -> None:
+    def __init__(
+        self,
+        node: PoolHost,
+        voting: Voting,
+        table: PoolTable,
+        grant_lease: Callable[[PeerId, Progress], int],
+    ) -> None:
         self._node = node
         self._voting = voting
         self._membership = voting.membership
         self._table = table
         self.followers: dict[PeerId, Follower] = {}
         self.confirmed = Signal()
-        self.grant_lease: Callable[[PeerId, Progress], int] = lambda peer, sent: 0
+        self._grant_lease = grant_lease
         """Returns the end of the read lease for a node that will have stored `sent`, or 0."""
         self._known_takeovers: dict[PeerId, Term] = {}
         self._wanted = Progress()
@@ -131,7 +137,7 @@ class Source:
             return None
         follower.is_due = not is_complete
         # A node whose fetches fail gets no lease, or it would hold up writes for ever.
-        lease_end_us = 0 if request.is_first else self.grant_lease(peer, Progress(row, sequence))
+        lease_end_us = 0 if request.is_first else self._grant_lease(peer, Progress(row, sequence))
         epoch = await self._node.storage.row_epochs.epoch_of(row)
         return Fetched(
             term=term,

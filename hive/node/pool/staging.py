@@ -78,9 +78,8 @@ class Staging:
         self._deferred: dict[Digest, tuple[Term, StagedBatch]] = {}
         self._deferred_until_s = 0.0
         self._has_deferred = Signal()
-        self.before_staging: Callable[[], None] = lambda: None
-        """Puts the entries that every node must have before it has the submitted batches."""
-        self._writes.guard_logs(self.is_in_doubt)
+        self.before_staging: list[Callable[[], None]] = []
+        """Each listener puts entries that every node must have before the submitted batches."""
 
     def submit(self, term: Term, token: Token, runs: Sequence[Run]) -> None:
         self._queued.append(Submitted(term, token, runs))
@@ -113,7 +112,8 @@ class Staging:
     async def _stage(self, term: Term, batches: Sequence[Submitted]) -> bool:
         try:
             self._clear_stored()
-            self.before_staging()
+            for listener in self.before_staging:
+                listener()
             for batch in batches:
                 # The entry replaces that of the log's previous batch.
                 while self._writes.is_storing(DeltaId(batch.runs[0].first.previous)):

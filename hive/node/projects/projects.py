@@ -76,11 +76,13 @@ class _Node(Protocol):
 class Projects:
     """Finds and changes the entries of the project table."""
 
-    def __init__(self, node: _Node, is_catching_up: Callable[[], bool]) -> None:
+    def __init__(
+        self, node: _Node, is_catching_up: Callable[[], bool], on_change: Callable[[], None]
+    ) -> None:
         self._node = node
         self.is_catching_up = is_catching_up
         """Whether the node is new, and may still lack announcements."""
-        self.on_change: Callable[[], None] = lambda: None
+        self._on_change = on_change
         self._entries: list[ProjectEntry] | None = None
         self._lock = trio.Lock()
         self._announced: list[ProjectEntry] = []
@@ -297,4 +299,4 @@ class Projects:
                 await commit_in_order(self._node.store, [PutMeta(META, encode_entries(entries))])
             self._entries = list(entries)
             self._current = None
-        self.on_change()
+        self._on_change()

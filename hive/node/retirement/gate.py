@@ -42,7 +42,6 @@ class WriteGate:
         self._refuses_calls = True
         self._refuses_deltas = True
         self._has_left_pool = False
-        node.facades.writes.refuse_while(self._refusal)
 
     @property
     def is_closed(self) -> bool:
@@ -51,7 +50,8 @@ class WriteGate:
             return False
         return not self._node.records.is_revoked(self._node.own.record)
 
-    def _refusal(self) -> Refusal | None:
+    def refusal(self) -> Refusal | None:
+        """The peer asks for it before every new write, also the node's own."""
         return _REFUSAL if self._refuses_deltas and self.is_closed else None
 
     @contextmanager

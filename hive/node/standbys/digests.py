@@ -44,12 +44,21 @@ VISIT_S: Final = 60
 
 
 class DigestReplica(Replica):
-    def __init__(self, facades: Facades, revoked: RevokedHashes, admit: Admit, log: Log) -> None:
+    def __init__(
+        self,
+        facades: Facades,
+        revoked: RevokedHashes,
+        admit: Admit,
+        log: Log,
+        *,
+        on_new_rows: Callable[[str, Sequence[bytes]], None],
+        on_pulled: Callable[[Chain], None],
+    ) -> None:
         super().__init__(facades, admit, log)
         self._revoked = revoked
         self.kinds[revoked.name] = revoked
-        self.on_new_rows: Callable[[str, Sequence[bytes]], None] = lambda kind, keys: None
-        self.on_pulled: Callable[[Chain], None] = lambda peer: None
+        self._on_new_rows = on_new_rows
+        self._on_pulled = on_pulled
         self._without_optional: set[bytes] = set()
         """The nodes that refused an optional kind in the last pull."""
 
@@ -78,7 +87,7 @@ class DigestReplica(Replica):
         else:
             self._without_optional.discard(peer.identity)
         if RevokedHashes.name not in self.errors:
-            self.on_pulled(peer)
+            self._on_pulled(peer)
         return not self.errors
 
     async def merge(self, peer: Chain, page: Rows) -> bool:
@@ -92,7 +101,7 @@ class DigestReplica(Replica):
         before = [kind.read(key) for key in keys]
         is_stored = await super().merge(peer, page)
         if new := [key for key, row in zip(keys, before, strict=True) if kind.read(key) != row]:
-            self.on_new_rows(kind.name, new)
+            self._on_new_rows(kind.name, new)
         return is_stored
 
 
@@ -108,13 +117,13 @@ class DigestExchange(Exchange):
         routes_to: Callable[[PeerId], Sequence[str]],
         admit: Admit,
         log: Log,
+        on_informed: Callable[[Chain], None],
     ) -> None:
-        replica = DigestReplica(facades, revoked, admit, log)
+        """`on_informed` is called after each pull of the revoked credentials from another node."""
+        replica = DigestReplica(
+            facades, revoked, admit, log, on_new_rows=self.changed, on_pulled=on_informed
+        )
         super().__init__(facades, channel, replica, routes_to, log)
-        replica.on_new_rows = self.changed
-        replica.on_pulled = lambda peer: self.on_informed(peer)
-        self.on_informed: Callable[[Chain], None] = lambda peer: None
-        """Called after each pull of the revoked credentials from another node."""
         self._standbys = standbys
         self._included: set[bytes] = set()
         self._issuer: bytes | None = None

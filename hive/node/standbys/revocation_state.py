@@ -24,7 +24,7 @@ from hive.trust.verification.chain import Chain
 
 
 class RevocationState:
-    """Available as `node.standbys.revocations`.
+    """Available as `node.revocation_state`.
 
     `awaits_identity` is true on a copy that may lack revocations. It has no contact with any node.
     """
@@ -45,7 +45,6 @@ class RevocationState:
         self._store = store
         self._has_credentials = has_credentials
         self._awaits_identity = awaits_identity
-        digests.on_informed = self._informed
 
     # After a revert or a copy.
 
@@ -66,7 +65,7 @@ class RevocationState:
     def mark(self) -> PutMeta:
         return PutMeta(REVERTED_META, self._tokens.doubted_before_ms.to_bytes(8))
 
-    def _informed(self, peer: Chain) -> None:
+    def informed(self, peer: Chain) -> None:
         """If the write fails, the doubt returns at the next start, and ends with the next pull."""
         if self.is_in_doubt and self._joined_before_revert(peer):
             self._tokens.doubted_before_ms = 0

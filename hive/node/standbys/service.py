@@ -30,7 +30,6 @@ from hive.node.standbys.kind import Kind
 from hive.node.standbys.messages import Compare, Differences, Fetch, Outcome, Rows
 from hive.node.standbys.remote import connect, pull
 from hive.node.standbys.replica import Replica
-from hive.node.standbys.revocation_state import RevocationState
 from hive.node.standbys.revoked_tokens import TOKENS_KIND, RevokedHashes
 from hive.protocol.ports import StoreReader
 from hive.trust.identity.standbys import has_standby_mark, marked_nodes
@@ -43,9 +42,6 @@ DIALLED_COUNT_MAX: Final = 8
 class Standbys(Exchange):
     """Available as `node.standbys`. `addresses` lists those of the organisation's nodes."""
 
-    revocations: RevocationState
-    """Set by `hive.node.assembly`, because it depends on all kinds of credentials."""
-
     def __init__(
         self,
         facades: Facades,
@@ -56,6 +52,7 @@ class Standbys(Exchange):
         store: StoreReader,
         admit: Admit,
         log: Log,
+        on_informed: Callable[[Chain], None],
     ) -> None:
         super().__init__(facades, channel, Replica(facades, admit, log), self.routes_to, log)
         self._relays = relays
@@ -63,13 +60,19 @@ class Standbys(Exchange):
         self.kinds = self.replica.kinds
         self.errors = self.replica.errors
         self.digests = DigestExchange(
-            facades, channel, RevokedHashes(tokens), self.members, self.routes_to, admit, log
+            facades,
+            channel,
+            RevokedHashes(tokens),
+            self.members,
+            self.routes_to,
+            admit,
+            log,
+            on_informed,
         )
         self._handover = RowHandover(
             facades, store, channel, self.replica, self._reached_members, self._connect, log
         )
         self._tokens = tokens
-        tokens.on_revoked = self._tokens_revoked
         channel.handlers[Compare.LABEL] = self._answer_compare
         channel.handlers[Fetch.LABEL] = self._answer_fetch
         channel.handlers[Rows.LABEL] = self._answer_rows
@@ -88,7 +91,7 @@ class Standbys(Exchange):
 
     # For the kinds and the API.
 
-    def _tokens_revoked(self, hashes: Sequence[str]) -> None:
+    def tokens_revoked(self, hashes: Sequence[str]) -> None:
         keys = list(map(bytes.fromhex, hashes))
         self.digests.changed(RevokedHashes.name, keys)
         self.changed(TOKENS_KIND, keys)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from hive.node.erasure.eraser import Eraser
@@ -36,9 +35,3 @@ class StorageServices:
     aggregator: Aggregator
     questions: Questions
     postgres: PostgresFollower | None
-
-    def __init__(self) -> None:
-        self.is_current: Callable[[], bool] = lambda: True
-        """Whether the node is ready for reads. It declines other nodes' questions otherwise."""
-        self.is_outdated: Callable[[Sequence[str]], bool] = lambda prefixes: False
-        """Whether the node knows that it may lack writes under these prefixes."""

@@ -66,7 +66,7 @@ class _Current(NamedTuple):
     """The rules that are not removed."""
 
 
-class _Standbys(Protocol):
+class RuleStandbys(Protocol):
     @property
     def is_member(self) -> bool: ...
 
@@ -83,6 +83,8 @@ class RuleStore:
         signers: Signers,
         issuer: IssuerService,
         tokens: TokenTable,
+        standbys: RuleStandbys,
+        on_change: Callable[[], None],
     ) -> None:
         self._tokens = tokens
         self._cached: _Current | None = None
@@ -91,18 +93,17 @@ class RuleStore:
         self._is_unsaved = False
         """Whether `signed` has a removal that is not in the store yet."""
         self._unsaved_changed = Signal()
-        self.on_change: Callable[[], None] = lambda: None
-        self.standbys: _Standbys | None = None
+        self._on_change = on_change
+        self._standbys = standbys
         with suppress(DamagedMetadata):  # the node must start; each use of the rules reports it
             signers.set_workload_salts(salts_of(self.signed.rules if self.signed else ()))
 
     def has_standbys(self) -> bool:
-        return self.standbys is not None and self.standbys.is_member
+        return self._standbys.is_member
 
     async def await_standbys(self) -> None:
         """Lets a node that has just returned learn of the rules that were removed meanwhile."""
-        if self.standbys:
-            await self.standbys.settled()
+        await self._standbys.settled()
 
     @cached_property
     def signed(self) -> RuleSet | None:
@@ -288,7 +289,7 @@ class RuleStore:
         self.signed = rules
         self._signers.set_workload_salts(salts_of(rules.rules))
         self._cached = None
-        self.on_change()
+        self._on_change()
 
     async def keep_saving(self) -> None:
         """Repeats the failed write of a removal. A health check reports the store's failure."""

@@ -25,7 +25,7 @@ from hive.node.trust import signing
 from hive.node.trust.signers import Signers
 from hive.node.workloads.enrolment import WorkloadEnrolment
 from hive.node.workloads.exchange import DEADLINE_S, WorkloadExchange
-from hive.node.workloads.rule_store import RuleStore
+from hive.node.workloads.rule_store import RuleStandbys, RuleStore
 from hive.node.workloads.rules import Rule
 from hive.protocol.core import OwnNode
 from hive.protocol.limits.bounded import BoundedMap
@@ -71,9 +71,11 @@ class Workloads:
         spawn: Callable[..., None],
         log: Log,
         send: Exchange,
+        standbys: RuleStandbys,
+        on_rules_changed: Callable[[], None],
     ) -> None:
         self._home, self._store, self._spawn, self._log = home, store, spawn, log
-        self.rules = RuleStore(store, keyring, signers, issuer, tokens)
+        self.rules = RuleStore(store, keyring, signers, issuer, tokens, standbys, on_rules_changed)
         self.enrolment: WorkloadEnrolment = WorkloadEnrolment(
             self.rules, agents, issuer, admit, lambda *asked: self.exchange.ask_issuer(*asked), log
         )

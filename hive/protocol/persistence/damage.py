@@ -24,7 +24,7 @@ from hive.trust.envelope import Signed
 from hive.trust.links import named_by
 from hive.trust.verdicts import Reason, TrustRefusal
 from hive.trust.verification.archive import RecordArchive, parse_stored
-from hive.trust.verification.state import TrustConfig, TrustState
+from hive.trust.verification.state import Backing, TrustConfig, TrustState
 from hive.wire.clock import HLC_MAX, Hlc
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, FederationId, RecordId
 from hive.wire.schema import Record
@@ -204,9 +204,10 @@ def damaged_records(
     reader: StoreReader, federation: FederationId, pause: Callable[[], None] = lambda: None
 ) -> dict[RecordId, None]:
     """The stored records that are missing or fail verification in a scratch trust state."""
-    trust, forged = TrustState(federation, TrustConfig(), reader.record), dict[RecordId, None]()
+    backing = Backing(RecordArchive(reader))
+    trust = TrustState(federation, TrustConfig(), reader.record, backing=backing)
+    forged: dict[RecordId, None] = {}
     inspector = Inspector(reader)
-    trust.use_store(RecordArchive(reader), lambda key: False)
     for prefix in (b"A", b"P", b"R"):
         for key, _ in reader.record_index(prefix):
             pause()

@@ -28,13 +28,15 @@ _TLS_HANDSHAKE: Final = b"\x16"
 class Connection(trio.abc.HalfCloseableStream):
     """Hypercorn sends without a timeout and shielded from cancellation; this stream bounds it."""
 
-    def __init__(self, stream: trio.SocketStream) -> None:
+    def __init__(
+        self, stream: trio.SocketStream, on_admitted: Callable[[Connection], None]
+    ) -> None:
         self._stream = stream
         self.socket = stream.socket
         self.scope = trio.CancelScope()
-        self.close_when_idle: Callable[[], None] = lambda: None
-        """Tells its `DirectServer`, if it has one, that the node stops."""
-        self.on_admitted: Callable[[Connection], None] = lambda connection: None
+        self.on_stopping: list[Callable[[], None]] = []
+        """The listeners that are told when the node stops, such as its `DirectServer`."""
+        self.on_admitted = on_admitted
         """Tells the listener that the connection has a slot."""
         self.is_authenticated = False
         """A request with a valid token was admitted, so the connection is never evicted."""
@@ -45,6 +47,10 @@ class Connection(trio.abc.HalfCloseableStream):
         in the accept queue, where it costs the node nothing."""
         self._accepted_at = trio.current_time()
         self._has_spoken = False
+
+    def close_when_idle(self) -> None:
+        for listener in self.on_stopping:
+            listener()
 
     def is_stalled(self) -> bool:
         """Whether the client has had enough time to send a request with a token."""
@@ -133,7 +139,7 @@ class HttpServer(TCPServer):
         except OSError, trio.BrokenResourceError, trio.TooSlowError:
             return  # the client has gone, or does not speak TLS
         self._direct = DirectServer(self.stream, cast("Any", self.app).app, self.config, scope)
-        connection.close_when_idle = self._direct.stop
+        connection.on_stopping.append(self._direct.stop)
         if self.context.terminated.is_set():
             return
         if await self._direct.serve():

@@ -123,8 +123,7 @@ class _Server:
         await self._pending.accept(listener, self._start)
 
     def _start(self, stream: trio.SocketStream) -> Connection:
-        connection = Connection(stream)
-        connection.on_admitted = self._pending.discard
+        connection = Connection(stream, on_admitted=self._pending.discard)
         connection.is_last_request = self._pending.is_crowded  # until it has a slot
         self._connections[connection] = None
         self._nursery.start_soon(self._handle, connection)

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import field, replace
 from enum import StrEnum
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final, NamedTuple, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame, StateError
 from hive.lazy_dataclass import dataclass
@@ -143,30 +143,39 @@ class IssuedInvite:
         )
 
 
+class InviteFacts(NamedTuple):
+    """What a ledger asks of the rest of the node."""
+
+    last_use_seen: Callable[[Digest], int]
+    """The highest use of an invite in node records. It is ahead of a ledger that was reverted."""
+    is_name_taken: Callable[[str], bool]
+    """Whether a member has a name."""
+    is_exposed: Callable[[Digest], bool]
+    """Whether a compromised node has a reusable invite, which cancels it."""
+    has_ended: Callable[[bytes], bool]
+    """Whether the organisation knows of a cancellation or last use that the ledger lacks."""
+    confirmed_ms: Callable[[int], int]
+    """The time that has certainly passed. An invite that has expired only by the wall clock works
+    again if that clock is corrected. So it is kept while there is room, and a new invite for its
+    name still cancels it."""
+
+
+NO_FACTS: Final = InviteFacts(
+    last_use_seen=lambda invite: 0,
+    is_name_taken=lambda name: False,
+    is_exposed=lambda invite: False,
+    has_ended=lambda secret: False,
+    confirmed_ms=lambda now_ms: now_ms,
+)
+"""For a copy of another node's ledger, which is only read and admits nobody."""
+
+
 class InviteLedger:
-    """The invites of this node and its standbys. Bounded; the caller persists `export()`.
+    """The invites of this node and its standbys. Bounded; the caller persists `export()`."""
 
-    `last_use_seen` gives the highest use of an invite that the caller knows from node records. It
-    is ahead of a ledger whose disk was reverted. `is_name_taken` says whether a member has a name.
-    `is_exposed` says whether a compromised node has a reusable invite, which cancels it.
-    """
-
-    def __init__(
-        self,
-        last_use_seen: Callable[[Digest], int] = lambda invite: 0,
-        is_name_taken: Callable[[str], bool] = lambda name: False,
-        is_exposed: Callable[[Digest], bool] = lambda invite: False,
-    ) -> None:
-        self._last_use_seen = last_use_seen
-        self._is_name_taken = is_name_taken
-        self._is_exposed = is_exposed
+    def __init__(self, facts: InviteFacts) -> None:
+        self._facts = facts
         self._issued: dict[Digest, IssuedInvite] = {}
-        self.has_ended: Callable[[bytes], bool] = lambda secret: False
-        """Whether the organisation knows of a cancellation or last use that this ledger lacks."""
-        self.confirmed_ms: Callable[[int], int] = lambda now_ms: now_ms
-        """The time that has certainly passed. An invite that has expired only by the wall clock
-        works again if that clock is corrected. So it is kept while there is room, and a new invite
-        for its name still cancels it."""
 
     def issue(self, invite: Invite, now_ms: int, uses: int = 1) -> None:
         """Records a new invite. It cancels an open one for the same name, which may have gone to
@@ -216,7 +225,7 @@ class InviteLedger:
 
     def _drop_expired(self, now_ms: int, uses: int) -> None:
         """Prepares for a new invite with this many uses."""
-        kept = self.unexpired(self.confirmed_ms(now_ms))
+        kept = self.unexpired(self._facts.confirmed_ms(now_ms))
         if not self._has_room(uses, kept):
             kept = self.unexpired(now_ms)
         self._issued = {issued.invite.id: issued for issued in kept}
@@ -229,7 +238,7 @@ class InviteLedger:
         return bool(found)
 
     def _open_for(self, name: str, kind: str, now_ms: int) -> list[IssuedInvite]:
-        usable = self.open(self.confirmed_ms(now_ms))
+        usable = self.open(self._facts.confirmed_ms(now_ms))
         return [x for x in usable if (x.invite.name, x.invite.kind) == (name, kind)]
 
     def open(self, now_ms: int) -> list[IssuedInvite]:
@@ -245,7 +254,7 @@ class InviteLedger:
         return invite in self._issued and self._issued[invite].uses_max > 1
 
     def used_count(self, issued: IssuedInvite) -> int:
-        seen = self._last_use_seen(issued.invite.id) if issued.uses_max > 1 else 0
+        seen = self._facts.last_use_seen(issued.invite.id) if issued.uses_max > 1 else 0
         return max([seen, len(issued.uses), *(each.number for each in issued.uses.values())])
 
     def spend(self, untrusted_request: bytes, now_ms: int) -> Judged:
@@ -282,9 +291,9 @@ class InviteLedger:
             reason, what = InviteReason.USED, f"is used up: it was already used {times}"
         elif now_ms > issued.invite.not_after_ms:
             reason, what = InviteReason.EXPIRED, "has expired"
-        elif self.has_ended(issued.invite.secret):
+        elif self._facts.has_ended(issued.invite.secret):
             reason, what = InviteReason.CANCELLED, "was cancelled, or is used up"
-        elif issued.uses_max > 1 and self._is_exposed(issued.invite.id):
+        elif issued.uses_max > 1 and self._facts.is_exposed(issued.invite.id):
             reason = InviteReason.CANCELLED
             what = "was cancelled, because a node that joined with it is compromised"
         else:
@@ -297,7 +306,7 @@ class InviteLedger:
         reserved |= {each.invite.name for each in self.open(now_ms)}
         name = base = request.name or invite.name
         number = 0
-        while name in reserved or self._is_name_taken(name):
+        while name in reserved or self._facts.is_name_taken(name):
             number += 1
             suffix = f"-{number}"
             name = base.encode()[: NAME_BYTES_MAX - len(suffix)].decode(errors="ignore") + suffix

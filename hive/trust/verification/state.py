@@ -4,7 +4,7 @@ Pure, deterministic and bounded. Roots and revocations stay for ever, and organi
 until they are collected. Nodes, agents and sessions are limited per organisation, so that a hostile
 one crowds out only itself. The oldest expired go first, and can be fetched again by their id.
 
-A peer's state is backed by its store (`use_store`). It then pins only nodes and the agents whose
+A peer's state is backed by its store (`Backing`). It then pins only nodes and the agents whose
 keys it holds. Other agents pass through a cache, so their number is not limited by memory.
 """
 
@@ -14,7 +14,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import takewhile
-from typing import ClassVar, cast
+from typing import ClassVar, NamedTuple, cast
 
 from hive.errors import ConfigError, MalformedFrame
 from hive.lazy_dataclass import dataclass
@@ -123,6 +123,16 @@ class TrustConfig:
         return cls(chain_cache_count=2_048, key_cache_count=2_048)
 
 
+class Backing(NamedTuple):
+    """Lets a `TrustState` evict leaves, and reload them from a store."""
+
+    records: RecordArchive
+    holds: Callable[[Digest], bool] = lambda key: False
+    """Whether this node has a key. The records of such keys stay in memory."""
+    on_drop: Callable[[bytes, Signed[Record]], None] = lambda org, signed: None
+    """Called with each leaf that leaves memory."""
+
+
 class TrustState:
     """What one peer knows about who may do what; see the module."""
 
@@ -133,6 +143,9 @@ class TrustState:
         federation: FederationId,
         config: TrustConfig,
         archive: Callable[[RecordId], bytes | None] = lambda _: None,
+        *,
+        own_org: bytes | None = None,
+        backing: Backing | None = None,
     ) -> None:
         """`archive` reads a stored record by id, including one evicted from memory."""
         self._federation = federation
@@ -158,7 +171,7 @@ class TrustState:
         self._org_record_count = 0
         self._orgs: dict[bytes, None] = {}
         self.org_history = OrgHistory()
-        self.own_org: bytes | None = None
+        self.own_org = own_org
         """This node's organisation. Its issuers state freshness without being named by the root,
         and its chains outlive its organisation record (P19)."""
         self._appointed: tuple[bytes, ...] = ()
@@ -166,19 +179,8 @@ class TrustState:
         self._now_ms = 0
         """The clock at the last admission, which freshness statements keep recent."""
         self._named: dict[str, dict[RecordId, None]] = {}
-        self.stored: RecordArchive | None = None
-        self._holds: Callable[[Digest], bool] = lambda key: False
-        self.on_drop: Callable[[bytes, Signed[Record]], None] = lambda org, signed: None
-        """Called with each leaf that leaves memory."""
-
-    def use_store(
-        self,
-        stored: RecordArchive,
-        holds: Callable[[Digest], bool],
-        on_drop: Callable[[bytes, Signed[Record]], None] = lambda org, signed: None,
-    ) -> None:
-        """Enables evicting leaves and reloading them. `holds` tests whether this node has a key."""
-        self.stored, self._holds, self.on_drop = stored, holds, on_drop
+        self.stored: RecordArchive | None = backing.records if backing else None
+        self._backing = backing
 
     @property
     def federation(self) -> FederationId:
@@ -476,7 +478,7 @@ class TrustState:
                 dropped += shelf.evict(self._config.leaf_cache_count, case.now_ms, self._is_pinned)
                 shelf.cache(case.signed, case.now_ms, is_pinned=self._is_pinned(case.record))
             for record_id in dropped:
-                self.on_drop(org or b"", self._records[record_id])
+                self._report_drop(org or b"", self._records[record_id])
                 self._forget(record_id, shelf)
             return None
         signer = case.signer.record if case.signer else None
@@ -529,7 +531,7 @@ class TrustState:
             org = links.org_of(signed) or next(
                 org for org, shelf in self._shelves.items() if signed.id in shelf
             )
-            self.on_drop(org, signed)
+            self._report_drop(org, signed)
             self._shelf(org).remove(signed)
             self._forget(signed.id, self._shelf(org))
             if isinstance(signed.record, OrgRecord):
@@ -538,7 +540,13 @@ class TrustState:
         self._version += 1
 
     def _is_pinned(self, record: Record) -> bool:
-        return isinstance(record, NodeRecord) or self._holds(links.keys_of(record)[0].digest)
+        if isinstance(record, NodeRecord):
+            return True
+        return self._backing is not None and self._backing.holds(links.keys_of(record)[0].digest)
+
+    def _report_drop(self, org: bytes, signed: Signed[Record]) -> None:
+        if self._backing:
+            self._backing.on_drop(org, signed)
 
     def _shelf(self, org: bytes) -> Shelf:
         return self._shelves.setdefault(org, Shelf())

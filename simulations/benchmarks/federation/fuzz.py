@@ -61,6 +61,7 @@ BOUND: Final = f"commons/bound={REGION}"
 READY_S: Final = 30.0
 _VICTIM: Final = """
 import sys, pathlib, trio
+from hive.api.tasks import start_tasks
 from hive.server import control
 from hive.node.home import Home
 from hive.node.node import up
@@ -70,6 +71,7 @@ def ready(node):
     rates = {"requests_per_second": 10**6, "verifications_per_second": 10**8}
     core, config = node.peer.core, BudgetConfig(health_permille_min=1_000, **rates)
     core.budgets = node.peer.view.budgets = Budgets(config, core.own.peer, core.budgets.home_of)
+    start_tasks(node)
     print("ready", flush=True)
 async def main():
     await up(home, home.settings(), None, control=control.serve, ready=ready)

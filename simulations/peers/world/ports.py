@@ -22,5 +22,9 @@ ports_without_node = partial(
     measure_space=Space,
     is_past_window=lambda namespace, at_ms: False,
     may_reissue=lambda header: True,
+    drain_refusal=lambda: None,
+    is_in_doubt=lambda chain: False,
+    pool_regions=lambda namespace: (),
+    has_queued_pushes=lambda peer: False,
 )
 """`PeerPorts` for a host that has no files or index, serves no requests and reviews no writes."""

@@ -192,7 +192,6 @@ class World:
             partial(origin_of, core),
             is_paused=lambda flow: False,
         )
-        peer.attach_inbox(node.lanes.has_pushes_of)
         for started in self.on_start:
             started(peer, node)
         wrap, node.unwrapped = self.wraps.get(node.number), peer
@@ -220,6 +219,7 @@ class World:
             epochs=OneEpoch(),
             law=self.law,
             durability=ReplicatedDurability(),
+            has_queued_pushes=lambda peer: node.lanes.has_pushes_of(peer),
         )
 
     def stop(self, node: Node, survivors: int = 0) -> int:

@@ -25,6 +25,7 @@ import trio
 from node_world import Skew
 
 from hive.api.registry import operations
+from hive.api.tasks import start_tasks
 from hive.custody.passphrase import VARIABLE, Passphrase, from_environment
 from hive.errors import HiveError
 from hive.node import clocks, node
@@ -85,6 +86,7 @@ def be_a_node(wanted: dict[str, Any]) -> None:
         say("ready", os.getpid())
 
     async def servers(started: node.Node, *, task_status: trio.TaskStatus[None]) -> None:
+        start_tasks(started)
         async with trio.open_nursery() as nursery:
             if started.settings.http:
                 from hive.server.http import listener

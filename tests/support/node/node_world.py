@@ -15,6 +15,7 @@ from typing import Any
 import trio
 
 from hive.api.service import Api
+from hive.api.tasks import start_tasks
 from hive.custody.file import create_keyring
 from hive.custody.passphrase import make_unlock_file
 from hive.federation.cards import make_card, make_keys
@@ -221,6 +222,8 @@ async def living(home: Home, *, is_online: bool = True, **flags: object) -> Asyn
     lines = io.StringIO()
     log = Log(lines, "debug")
     async with running(home, home.settings(**flags), None, is_online=is_online, log=log) as node:
+        if is_online:
+            start_tasks(node)
         yield Living(node, lines)
 
 

@@ -10,7 +10,6 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import Content, body_for
 from hive.memory.deltas.delta import Kind
 from hive.node.facades.all import Facades
-from hive.node.runtime.queries.aggregator import Aggregator
 from hive.policy.grants import RHO_UNITS, Loss
 from hive.protocol import events as ev
 from hive.protocol.aggregates.asker import Aggregate
@@ -25,6 +24,7 @@ from hive.protocol.aggregates.messages import (
 )
 from hive.protocol.commands import Author
 from hive.wire.schema import label_of_untrusted
+from tests.support.node.builders import make_aggregator
 from tests.support.policy.policy_world import Governed
 from tests.support.protocol.peer_federation import key
 
@@ -51,9 +51,7 @@ class Private(Governed):
                 return
             driver = SimpleNamespace(peer=node.peer, store=node.store)
             driver.facades = Facades(driver)
-            aggregator = self.aggregators.setdefault(
-                node.peer, Aggregator(driver, is_current=lambda: True)
-            )
+            aggregator = self.aggregators.setdefault(node.peer, make_aggregator(driver))
             self.ask(node, Computed(effect.ticket, trio.run(aggregator.compute, effect)))
             return
         if (

@@ -28,9 +28,17 @@ def make_access_policy(
     is_behind,
     knows_own_policies=lambda now: False,
     is_past_window=lambda namespace, at_ms: False,
+    pool_regions=lambda namespace: (),
 ):
     return AccessPolicy(
-        contacts, trust, settings, policies, is_behind, knows_own_policies, is_past_window
+        contacts,
+        trust,
+        settings,
+        policies,
+        is_behind,
+        knows_own_policies,
+        is_past_window,
+        pool_regions,
     )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 
 from hive.trust.identity.invite import EnrolmentRequest, Invite, prove_possession, seal_request
-from hive.trust.identity.invite_ledger import InviteLedger
+from hive.trust.identity.invite_ledger import NO_FACTS, InviteLedger
 from hive.trust.records import DAY_MS
 from tests.support.trust.trust_federation import NOW_MS, build, capability, key
 
@@ -54,6 +54,6 @@ def sealed(name: str = "second", nonce: bytes = b"n" * 24) -> bytes:
 
 
 def ledger() -> InviteLedger:
-    made = InviteLedger()
+    made = InviteLedger(NO_FACTS)
     made.issue(invite(), NOW_MS)
     return made

@@ -5,7 +5,13 @@ import dataclasses
 import pytest
 
 from hive.errors import MalformedFrame, StateError
-from hive.trust.identity.invite_ledger import Honoured, InviteLedger, InviteReason, InviteRefusal
+from hive.trust.identity.invite_ledger import (
+    NO_FACTS,
+    Honoured,
+    InviteLedger,
+    InviteReason,
+    InviteRefusal,
+)
 from hive.trust.records import DAY_MS
 from tests.support.trust.trust_federation import NOW_MS
 from tests.trust.identity.helpers import invite, ledger, request, sealed
@@ -42,7 +48,7 @@ def test_forged_request_does_not_spend_the_invite() -> None:
 
 
 def test_unknown_and_expired_invites_are_refused() -> None:
-    unknown = InviteLedger().spend(sealed(), NOW_MS)
+    unknown = InviteLedger(NO_FACTS).spend(sealed(), NOW_MS)
     late = ledger().spend(sealed(), NOW_MS + DAY_MS + 1)
     assert isinstance(unknown, InviteRefusal)
     assert isinstance(late, InviteRefusal)
@@ -52,7 +58,7 @@ def test_unknown_and_expired_invites_are_refused() -> None:
 def test_spent_invite_stays_spent_over_a_restart() -> None:
     issued = ledger()
     issued.spend(sealed(), NOW_MS)
-    again = InviteLedger()
+    again = InviteLedger(NO_FACTS)
     again.restore(issued.export())
     refusal = again.spend(sealed("thief"), NOW_MS)
     assert isinstance(refusal, InviteRefusal)
@@ -73,7 +79,7 @@ def test_a_new_invite_cancels_the_unused_one_for_the_same_name() -> None:
 
 def test_ledger_is_bounded_and_expired_invites_make_room(monkeypatch) -> None:
     monkeypatch.setattr("hive.trust.identity.invite_ledger.INVITE_COUNT_MAX", 1)
-    small = InviteLedger()
+    small = InviteLedger(NO_FACTS)
     small.issue(invite(), NOW_MS)
     other = invite(secret=b"t" * 32, name="third")
     with pytest.raises(StateError):
@@ -91,8 +97,7 @@ def test_a_clock_that_is_years_ahead_drops_invites_only_from_a_full_ledger(
     count_max: int, is_kept: bool, monkeypatch
 ) -> None:
     monkeypatch.setattr("hive.trust.identity.invite_ledger.INVITE_COUNT_MAX", count_max)
-    issued = InviteLedger()
-    issued.confirmed_ms = lambda now_ms: NOW_MS
+    issued = InviteLedger(NO_FACTS._replace(confirmed_ms=lambda now_ms: NOW_MS))
     issued.issue(invite(), NOW_MS)
     later_ms = NOW_MS + 1_000 * DAY_MS
     other = invite(secret=b"t" * 32, name="third")

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from hive.node.assembly.parts import NodeParts
 from hive.node.monitoring.federation.lost_voters import is_replaced
 from hive.node.monitoring.topology import state_of
-from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names
 from hive.node.reporting.findings import Code, Finding
 from hive.trust.identity.clones import clones_in, source_revocation, sources_of
@@ -14,7 +14,7 @@ from hive.wire.clock import iso_time
 from hive.wire.ids import Inception, peer_id
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """One finding for each copied node in this organisation, until it or its original is
     revoked."""
     found = []
@@ -49,7 +49,7 @@ def findings(node: Node) -> list[Finding]:
     return found
 
 
-def unkept_restore(node: Node) -> Finding | None:
+def unkept_restore(node: NodeParts) -> Finding | None:
     """The finding of an issuer whose backup is of a retired identity, as after a second restore.
 
     The node renews itself, but any other issuer would revoke it.
@@ -82,13 +82,13 @@ def _remedy(old: str, new: str, *, is_original_up: bool) -> str:
     )
 
 
-def _is_up(node: Node, org: Inception, inception: Inception) -> bool:
+def _is_up(node: NodeParts, org: Inception, inception: Inception) -> bool:
     peer = peer_id(inception, org)
     is_linked = peer == node.own.peer or node.network.is_connected(peer)
     return is_linked or state_of(node, peer) == "alive"
 
 
-def absent_holders(node: Node) -> list[str]:
+def absent_holders(node: NodeParts) -> list[str]:
     """The nodes out of contact, and the organisations of which no node is known."""
     known = node.roster.local_members()
     absent = [
@@ -111,7 +111,7 @@ def _incomplete(old: str, absent: list[str]) -> Finding:
     )
 
 
-def _is_revoked(node: Node, source: Inception) -> bool:
+def _is_revoked(node: NodeParts, source: Inception) -> bool:
     """True if the node is revoked, even if its trust chain no longer verifies.
 
     The chain breaks when a root record is replaced, as after a clock error.

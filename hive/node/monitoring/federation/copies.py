@@ -8,10 +8,10 @@ from typing import Final, TypedDict
 import trio
 
 from hive.errors import HiveError
+from hive.node.assembly.parts import NodeParts
 from hive.node.home import ISSUER, ORG, ROOT
 from hive.node.monitoring import backlog
 from hive.node.monitoring.federation.lost_voters import is_replaced
-from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.reporting.findings import Code, Finding
 from hive.node.retirement.holdings import Survey
@@ -33,7 +33,7 @@ class Gap(TypedDict):
     """The other nodes that may have it."""
 
 
-async def take_survey(node: Node) -> Survey:
+async def take_survey(node: NodeParts) -> Survey:
     """Leaves out the silent identities that a restored node has replaced."""
     survey = await node.holdings.survey()
     silent = [member for member in survey.silent if not is_replaced(node, member.org, member.node)]
@@ -47,7 +47,7 @@ def missing_namespaces(survey: Survey) -> list[Gap]:
     ]
 
 
-def missing_keys(node: Node, survey: Survey) -> list[Gap]:
+def missing_keys(node: NodeParts, survey: Survey) -> list[Gap]:
     """The keys of the organisation that this node lacks, or whose successors it lacks."""
     own = survey.find(node.own.inception)
     chain = node.trust.chain_of(node.own.record)
@@ -71,7 +71,7 @@ def _gap(name: str, holders: Iterable[Member], unreached: Iterable[Member]) -> G
     )
 
 
-def data_warnings(node: Node, survey: Survey) -> list[str]:
+def data_warnings(node: NodeParts, survey: Survey) -> list[str]:
     found = [
         f"this backup lacks {names}: run `hive backup` {place}"
         for place, names in _by_place(missing_namespaces(survey), "on a node that has it").items()
@@ -84,7 +84,7 @@ def data_warnings(node: Node, survey: Survey) -> list[str]:
     return found
 
 
-def lag_warnings(node: Node) -> list[str]:
+def lag_warnings(node: NodeParts) -> list[str]:
     if node.networking.first_catch_up.is_pending() or backlog.measure(node).is_behind:
         return ["this node has not caught up, so the backup may lack writes: repeat it later"]
     return []
@@ -112,7 +112,7 @@ def _by_place(gaps: Iterable[Gap], default: str) -> dict[str, str]:
     return {place: ", ".join(names) for place, names in grouped.items()}
 
 
-async def single_copy_report(node: Node) -> tuple[list[Finding], list[str]]:
+async def single_copy_report(node: NodeParts) -> tuple[list[Finding], list[str]]:
     """Findings and advice. An organisation's only node gets advice, since it expects no replica."""
     try:
         survey = await take_survey(node)
@@ -130,14 +130,14 @@ async def single_copy_report(node: Node) -> tuple[list[Finding], list[str]]:
     return [Code.SINGLE_COPY.finding(cause, _SECOND_COPY, detail) for detail in details], []
 
 
-def _stored_namespaces(node: Node) -> list[str]:
+def _stored_namespaces(node: NodeParts) -> list[str]:
     """Empty if Postgres has a second copy of them."""
     if node.storage.postgres:
         return []
     return [name for name in node.store.namespaces() if node.store.heads(name, 1)]
 
 
-def _single_copies(node: Node, survey: Survey, stored: list[str]) -> dict[str, Member]:
+def _single_copies(node: NodeParts, survey: Survey, stored: list[str]) -> dict[str, Member]:
     """A silent node or a partner's node counts as a copy if it may hold the namespace.
 
     So does a partner whose nodes are unknown. Without a governance log, a node forgets at each

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from typing import Final
 
 from hive.federation.renewal import ending
+from hive.node.assembly.parts import NodeParts
 from hive.node.monitoring.federation import (
     fleet,
     renewals,
 )
-from hive.node.node import Node
 from hive.node.reporting.findings import Code, Finding
 from hive.trust.records import (
     DAY_MS,
@@ -55,7 +55,7 @@ _LAPSE_REMEDY: Final = (
 )
 
 
-def ending_findings(node: Node, now_ms: int) -> list[Finding]:
+def ending_findings(node: NodeParts, now_ms: int) -> list[Finding]:
     """Reports the records in this node's trust chain that expire soon."""
     found = []
     chain = node.trust.chain_of(node.own.record)
@@ -85,7 +85,7 @@ def _is_overdue(record: NodeRecord | AgentRecord, now_ms: int) -> bool:
     return 100 * (record.not_after_ms - now_ms) < OVERDUE_LEFT_PERCENT * life_ms
 
 
-def watched_agents(node: Node, now_ms: int) -> list[RecordId]:
+def watched_agents(node: NodeParts, now_ms: int) -> list[RecordId]:
     """The agent records for `hive_trust_left_seconds`, whose alert assumes a day's lifetime.
 
     A shorter record counts only once it is overdue.
@@ -98,7 +98,7 @@ def watched_agents(node: Node, now_ms: int) -> list[RecordId]:
     ]
 
 
-def overdue_findings(node: Node, now_ms: int) -> list[Finding]:
+def overdue_findings(node: NodeParts, now_ms: int) -> list[Finding]:
     """Reports that this node's record, or its default agent's, is not being renewed."""
     if not fleet.has_looked(node) or node.is_copy:
         return []

@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 
 from hive.federation.file import newest, orgs_of
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.identity import removal
 from hive.node.monitoring.topology import state_of
-from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
@@ -36,7 +36,7 @@ class QuotaUse(NamedTuple):
     limit: int
 
 
-def absent(node: Node) -> list[View]:
+def absent(node: NodeParts) -> list[View]:
     """The members that this node should be in contact with, and is not. Empty while offline."""
     if not _is_watching(node):
         return []
@@ -50,7 +50,7 @@ def absent(node: Node) -> list[View]:
     return _member_views(node, entries, "absent")
 
 
-def unchecked(node: Node) -> list[View]:
+def unchecked(node: NodeParts) -> list[View]:
     """The other members, if this node has no network and so cannot know their state."""
     if node.address is not None or is_removed(node):
         return []
@@ -63,7 +63,7 @@ def unchecked(node: Node) -> list[View]:
 
 
 def _member_views(
-    node: Node, entries: list[RosterEntry], state: str, *, expired_state: str = "expired"
+    node: NodeParts, entries: list[RosterEntry], state: str, *, expired_state: str = "expired"
 ) -> list[View]:
     now_ms = clocks.read().wall_us // 1_000
     labels = NodeLabels(node.trust)
@@ -82,21 +82,21 @@ def _member_views(
     ]
 
 
-def is_removed(node: Node) -> bool:
+def is_removed(node: NodeParts) -> bool:
     """Whether this node knows that it is retired or revoked, and so receives nothing more."""
     return node.identity.removal.own is not None
 
 
-def _is_watching(node: Node) -> bool:
+def _is_watching(node: NodeParts) -> bool:
     return node.driver.datagrams is not None and not is_removed(node)
 
 
-def _has_live_link(node: Node, peer: PeerId) -> bool:
+def _has_live_link(node: NodeParts, peer: PeerId) -> bool:
     """The link to a frozen process stays open after failure detection has declared it dead."""
     return node.network.is_connected(peer) and state_of(node, peer) != "dead"
 
 
-def _is_absent(node: Node, entry: RosterEntry, now_ms: int, *, is_voter: bool) -> bool:
+def _is_absent(node: NodeParts, entry: RosterEntry, now_ms: int, *, is_voter: bool) -> bool:
     if entry.is_removed or _has_live_link(node, entry.peer):
         return False
     if (state := state_of(node, entry.peer)) in ("alive", "suspect"):
@@ -110,7 +110,7 @@ def _is_absent(node: Node, entry: RosterEntry, now_ms: int, *, is_voter: bool) -
     return hears_renewals and entry.state(now_ms) == "expired"
 
 
-def _is_in_own_cell(node: Node, entry: RosterEntry) -> bool:
+def _is_in_own_cell(node: NodeParts, entry: RosterEntry) -> bool:
     chain = node.trust.node_chain(entry.member.node)
     signed = node.trust.signed(chain.leaf) if chain else None
     topology = node.network.topology
@@ -120,7 +120,7 @@ def _is_in_own_cell(node: Node, entry: RosterEntry) -> bool:
     return [x for x in topology.places() if x.region == entry.member.region] == [topology.place]
 
 
-def lost_voters(node: Node) -> list[Voter]:
+def lost_voters(node: NodeParts) -> list[Voter]:
     """The voters without a link to this node, and this node if it is listed but cannot vote."""
     if not has_looked(node) or node.trust.own_exits():
         return []
@@ -133,12 +133,12 @@ def lost_voters(node: Node) -> list[Voter]:
     ]
 
 
-def has_looked(node: Node) -> bool:
+def has_looked(node: NodeParts) -> bool:
     """Whether this member has been online for long enough to have found its peers."""
     return _is_watching(node) and clocks.read().monotonic_us - node.opened_us >= START_US
 
 
-def quota_use(node: Node) -> QuotaUse:
+def quota_use(node: NodeParts) -> QuotaUse:
     """This organisation's active nodes and its quota."""
     now_ms, org = clocks.read().wall_us // 1_000, node.own.org
     own = (each for each in orgs_of(node.trust) if each.record.inception == org)
@@ -147,7 +147,7 @@ def quota_use(node: Node) -> QuotaUse:
     return QuotaUse(record.name, used, record.node_quota) if record else QuotaUse("", used, 0)
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     use = quota_use(node)
     members = absent(node) if has_looked(node) else []
     return [
@@ -158,7 +158,7 @@ def findings(node: Node) -> list[Finding]:
     ]
 
 
-def outage_findings(node: Node) -> list[Finding]:
+def outage_findings(node: NodeParts) -> list[Finding]:
     """Reports a replica that is not complete yet, or is no longer kept up to date."""
     if is_removed(node):
         found = Code.NODE_REMOVED.finding(
@@ -182,7 +182,7 @@ def outage_findings(node: Node) -> list[Finding]:
     return [stopping(found, READS)]
 
 
-def _restore_finding(node: Node) -> Finding:
+def _restore_finding(node: NodeParts) -> Finding:
     awaited = node.networking.first_catch_up.awaited()
     return Code.FIRST_CATCH_UP.finding(
         "This node was restored and has not caught up. It is not ready: reads may lack later "
@@ -194,7 +194,7 @@ def _restore_finding(node: Node) -> Finding:
     )
 
 
-def _voter_findings(node: Node) -> list[Finding]:
+def _voter_findings(node: NodeParts) -> list[Finding]:
     if not (lost := {each.peer: each.name for each in lost_voters(node)}):
         return []
     configuration = node.governance.status().configuration
@@ -233,7 +233,7 @@ def _absence_findings(members: list[View], org_name: str) -> list[Finding]:
     ]
 
 
-def _issuer_findings(node: Node, absent_members: list[View]) -> list[Finding]:
+def _issuer_findings(node: NodeParts, absent_members: list[View]) -> list[Finding]:
     """Other organisations' issuers may keep this node fresh, so that nothing is refused yet."""
     if not absent_members or node.identity.issuer_service.is_open:
         return []

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from hive.federation.file import holds_root
+from hive.node.assembly.parts import NodeParts
 from hive.node.identity.lone_node import nodes_of_lone_org
 from hive.node.monitoring.federation.recovery import own_identities
-from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names
 from hive.trust.identity.clones import clones_in, sources_of
 from hive.trust.records import NodeRecord
@@ -21,13 +21,13 @@ NO_LOG_REMEDY: Final = (
 )
 
 
-def lease_remedy(node: Node, namespace: str, default: str) -> str:
+def lease_remedy(node: NodeParts, namespace: str, default: str) -> str:
     if not node.governance.is_enabled:
         return NO_LOG_REMEDY
     return (_voter_remedy(node) or default) + _restored_issuer_remedy(node, namespace)
 
 
-def is_lone_copy_of_voter(node: Node) -> bool:
+def is_lone_copy_of_voter(node: NodeParts) -> bool:
     """Whether the federation has only this home, and a former identity of it has the vote."""
     former = own_identities(node) - {node.own.inception}
     voters = {voter.node for voter in node.governance.voters.members}
@@ -37,7 +37,7 @@ def is_lone_copy_of_voter(node: Node) -> bool:
     return bool(nodes) and nodes <= {*former, node.own.inception}
 
 
-def _voter_remedy(node: Node) -> str:
+def _voter_remedy(node: NodeParts) -> str:
     voters = node.governance.voters
     if voters.configuration.electorate == (node.own.peer,) and node.retention.clock_jump()[0] > 0:
         return "This voter's clock has jumped. Correct it, or run `hive confirm-clock`."
@@ -48,7 +48,7 @@ def _voter_remedy(node: Node) -> str:
     return f"The voters have no quorum: {listed_names(lost.values())}. {_reset(node)}"
 
 
-def _loss_of(node: Node, voter: Voter) -> str:
+def _loss_of(node: NodeParts, voter: Voter) -> str:
     if (chain := node.trust.node_chain(voter.node)) and node.trust.is_revoked(chain):
         return f"{voter.name} is revoked"
     if voter.peer == node.own.peer or node.network.is_connected(voter.peer):
@@ -58,13 +58,13 @@ def _loss_of(node: Node, voter: Voter) -> str:
     return ""
 
 
-def is_replaced(node: Node, org: bytes, identity: bytes) -> bool:
+def is_replaced(node: NodeParts, org: bytes, identity: bytes) -> bool:
     """Whether a valid node has enrolled from a clone or backup of this identity's home."""
     sources = (each for copy in clones_in(node.trust, org) for each in sources_of(copy))
     return any(each.inception == identity for each in sources)
 
 
-def _reset(node: Node) -> str:
+def _reset(node: NodeParts) -> str:
     assert node.trust.root is not None
     root = node.trust.root.record
     holders = listed_names(each.holder for each in root.keys)
@@ -80,7 +80,7 @@ def _reset(node: Node) -> str:
     )
 
 
-def _restored_issuer_remedy(node: Node, namespace: str) -> str:
+def _restored_issuer_remedy(node: NodeParts, namespace: str) -> str:
     """Until its former identity is revoked, that one could have confirmed a policy in its place."""
     own, access = node.trust.signed(node.own.record), node.access
     if not (own and isinstance(own.record, NodeRecord) and node.identity.issuer_service.is_open):

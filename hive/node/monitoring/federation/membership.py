@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import Code, Finding
 from hive.protocol import refusals
@@ -40,7 +40,7 @@ def departure_view(departure: Departure | None) -> View | None:
     }
 
 
-def status(node: Node) -> View:
+def status(node: NodeParts) -> View:
     """The `departure` entry of `hive status`; empty on a member's node."""
     view = departure_view(node.identity.departure.own)
     if view is None:
@@ -52,7 +52,7 @@ def status(node: Node) -> View:
     return {"departure": view}
 
 
-def with_findings(node: Node, others: list[Finding]) -> list[Finding]:
+def with_findings(node: NodeParts, others: list[Finding]) -> list[Finding]:
     """Adds the findings about membership, and drops the ones that a departure explains."""
     own = node.identity.departure.own
     if own is None:

@@ -7,8 +7,8 @@ from typing import Final
 from hive.federation.file import newest, orgs_of
 from hive.federation.renewal import WARNING_MS
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.monitoring.federation import renewals
-from hive.node.node import Node
 from hive.node.reporting.findings import Code, Finding
 from hive.trust.records import DAY_MS, IssuerRecord
 from hive.trust.roles import FRESHNESS_SIGNER
@@ -18,7 +18,7 @@ WAY_OUT: Final = (
 )
 
 
-def expiring(node: Node, now_ms: int) -> dict[str, int]:
+def expiring(node: NodeParts, now_ms: int) -> dict[str, int]:
     """When each partner expires that needs a renewal soon. Empty except on a root holder."""
     root, own = node.trust.root, node.trust.chain_of(node.own.record)
     if root is None or own is None or own.org_name not in _root_holders(node):
@@ -36,7 +36,7 @@ def remedy(name: str) -> str:
     )
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """A warning for each expiring partner."""
     now_ms = clocks.read().wall_us // 1_000
     return [
@@ -51,7 +51,7 @@ def findings(node: Node) -> list[Finding]:
     ]
 
 
-def advice(node: Node) -> list[str]:
+def advice(node: NodeParts) -> list[str]:
     """Names each role that one node has alone, if there are other organisations to share it."""
     partners = _partners(node, clocks.read().wall_us // 1_000)
     if node.identity.departure.own or not partners:
@@ -71,7 +71,7 @@ def advice(node: Node) -> list[str]:
     return [*_dependence_advice(node, list(partners)), *(f"{each} {WAY_OUT}" for each in found)]
 
 
-def _dependence_advice(node: Node, partners: list[str]) -> list[str]:
+def _dependence_advice(node: NodeParts, partners: list[str]) -> list[str]:
     """Names the node without which no shared write works, once two of three could replace it."""
     trust, own = node.trust, node.trust.chain_of(node.own.record)
     if own is None or len(partners) < 2 or len(trust.freshness_issuers) != 1:
@@ -103,12 +103,12 @@ def _dependence_advice(node: Node, partners: list[str]) -> list[str]:
     ]
 
 
-def _root_holders(node: Node) -> list[str]:
+def _root_holders(node: NodeParts) -> list[str]:
     root = node.trust.root
     return sorted({each.holder for each in root.record.keys}) if root else []
 
 
-def _partners(node: Node, now_ms: int) -> dict[str, int]:
+def _partners(node: NodeParts, now_ms: int) -> dict[str, int]:
     """When the record of each other unrevoked organisation expires."""
     trust = node.trust
     verified = (each for each in orgs_of(trust) if trust.chain_of(each.id))

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections import Counter
 
 from hive.memory.namespaces import prefixes_of
+from hive.node.assembly.parts import NodeParts
 from hive.node.facades.governance import SWITCH_HINT
-from hive.node.node import Node
 from hive.node.reporting.findings import Code, Finding
 from hive.policy import dead_rules
 
 
-def held_findings(node: Node) -> list[Finding]:
+def held_findings(node: NodeParts) -> list[Finding]:
     """A warning while writes or forgets of this organisation are cut off by a policy."""
     names = Counter(each.delta.header.namespace for each in node.history.held_by_policies())
     if not names:
@@ -30,7 +30,7 @@ def held_findings(node: Node) -> list[Finding]:
     ]
 
 
-def retirement_findings(node: Node) -> list[Finding]:
+def retirement_findings(node: NodeParts) -> list[Finding]:
     """A warning while this node has a tombstone for a retirement that the log no longer has.
 
     An owner's node has the retirement repeated. A partner's node has no way to ask for that.
@@ -51,7 +51,7 @@ def retirement_findings(node: Node) -> list[Finding]:
     ]
 
 
-def switch_findings(node: Node) -> list[Finding]:
+def switch_findings(node: NodeParts) -> list[Finding]:
     """A warning while the governance log has not switched to the current formats."""
     if not node.governance.is_switching:
         return []
@@ -66,7 +66,7 @@ def switch_findings(node: Node) -> list[Finding]:
     ]
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """A warning for each faulty rule in a policy that the log already holds."""
     newest = {each.policy.namespace: each.policy for each in node.facades.policies.versions}
     return [

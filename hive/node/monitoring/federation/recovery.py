@@ -9,8 +9,8 @@ from hive.errors import HiveError
 from hive.federation.file import current_orgs, holds_root
 from hive.memory.deltas.delta import Kind
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.credentials.tokens import CONFIRM_STEPS, REVERTED_HINT
-from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, sentence, stopping
 from hive.protocol.ports import all_cut_offs
@@ -20,7 +20,7 @@ from hive.wire.clock import iso_time
 from hive.wire.ids import Inception
 
 
-def clock_findings(node: Node) -> list[Finding]:
+def clock_findings(node: NodeParts) -> list[Finding]:
     """A warning while a jump of the clock postpones erasures."""
     jump_ms, remaining_ms = node.retention.clock_jump()
     if jump_ms <= 0:
@@ -38,14 +38,14 @@ def clock_findings(node: Node) -> list[Finding]:
     ]
 
 
-def own_identities(node: Node) -> set[bytes]:
+def own_identities(node: NodeParts) -> set[bytes]:
     """This node's identity, and those that it had before it was restored or copied."""
     signed = node.trust.signed(node.own.record)
     sources = sources_of(signed.record) if signed and isinstance(signed.record, NodeRecord) else []
     return {node.own.inception, *(source.inception for source in sources)}
 
 
-def unconfirmed_members(node: Node) -> tuple[list[str], list[str]]:
+def unconfirmed_members(node: NodeParts) -> tuple[list[str], list[str]]:
     """The nodes and the organisations that a restored node does not renew yet, by name."""
     trust, state = node.trust, node.access.confirmation
     if not state.restored_ms:
@@ -69,7 +69,7 @@ def _not_renewed(nodes: list[str], orgs: list[str]) -> str:
     return f"not renewed: {listed_names([*nodes, *orgs])}" if nodes or orgs else ""
 
 
-def revert_findings(node: Node) -> list[Finding]:
+def revert_findings(node: NodeParts) -> list[Finding]:
     """The node is not ready while it refuses a token or a workload that it would have accepted."""
     if not node.tokens.doubted_before_ms:
         return []
@@ -86,7 +86,7 @@ def revert_findings(node: Node) -> list[Finding]:
     return [stopping(found, READS, WRITES) if refuses_calls else found]
 
 
-def revocation_findings(node: Node) -> list[Finding]:
+def revocation_findings(node: NodeParts) -> list[Finding]:
     """A finding while a restored node renews nobody else, or not everybody."""
     if node.tokens.doubted_before_ms:  # `revert_findings` says more
         return []
@@ -106,7 +106,7 @@ def revocation_findings(node: Node) -> list[Finding]:
     ]
 
 
-def contact_findings(node: Node) -> list[Finding]:
+def contact_findings(node: NodeParts) -> list[Finding]:
     """A warning once the offline window for other organisations' data has ended."""
     contact = node.identity.last_contact
     now_ms = clocks.read().wall_us // 1_000
@@ -123,7 +123,7 @@ def contact_findings(node: Node) -> list[Finding]:
     ]
 
 
-def void_record_findings(node: Node) -> list[Finding]:
+def void_record_findings(node: NodeParts) -> list[Finding]:
     """A warning while a void record of this organisation has rights that its valid ones lack."""
     now_ms = clocks.read().wall_us // 1_000
     void = [x for x in node.trust.uncovered_records(node.own.org) if x.not_after_ms > now_ms]
@@ -148,7 +148,7 @@ def void_record_findings(node: Node) -> list[Finding]:
     ]
 
 
-def cut_off_findings(node: Node, count_max: int | None = None) -> list[Finding]:
+def cut_off_findings(node: NodeParts, count_max: int | None = None) -> list[Finding]:
     """A warning while acknowledged writes or forgets are beyond a seal.
 
     It reads at most `count_max` cut-off entries.

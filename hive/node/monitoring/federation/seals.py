@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.reporting.findings import Code, Finding
 
 SHOWN_COUNT_MAX = 8
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """One finding for each of the first few seals of which pages are missing."""
     roots = node.trust.seal_pages.roots
     return [

@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, sentence, stopping
 from hive.wire.ids import peer_id
 
 DIFFERENCES_SHOWN: Final = 32
 
 
-def outage_findings(node: Node) -> list[Finding]:
+def outage_findings(node: NodeParts) -> list[Finding]:
     error = node.revocation_obstacle()
     if error is None or node.identity.removal.own:
         return []
@@ -26,7 +26,7 @@ def outage_findings(node: Node) -> list[Finding]:
     return [stopping(found, READS, WRITES)]
 
 
-def rule_findings(node: Node) -> list[Finding]:
+def rule_findings(node: NodeParts) -> list[Finding]:
     """Only a notice, because a node can be meant to keep memories longer than the others."""
     if not (differences := list(islice(node.kinds.node_rules.differences(), DIFFERENCES_SHOWN))):
         return []
@@ -40,7 +40,7 @@ def rule_findings(node: Node) -> list[Finding]:
     ]
 
 
-def findings(node: Node) -> Iterator[Finding]:
+def findings(node: NodeParts) -> Iterator[Finding]:
     if failure := node.tokens.save_failure:
         yield Code.TOKEN_REVOCATIONS_UNSAVED.finding(
             "This node refuses revoked tokens, but cannot store their revocation. After a restart "

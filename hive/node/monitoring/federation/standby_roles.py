@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from hive.memory.projects import is_unnamed_org
+from hive.node.assembly.parts import NodeParts
 from hive.node.home import ISSUER
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.issuer.standby import STANDBY_META
-from hive.node.node import Node
 from hive.trust.identity.standbys import has_standby_mark
 from hive.wire.ids import Inception
 
 
-def promotion_step(node: Node) -> str:
+def promotion_step(node: NodeParts) -> str:
     """The commands that make this node a full standby, or give it the current keys."""
     return (
         f"run `hive invite {node.own.name} --standby` on the first node or a full standby, "
@@ -19,7 +19,7 @@ def promotion_step(node: Node) -> str:
     )
 
 
-def advice(node: Node) -> list[str]:
+def advice(node: NodeParts) -> list[str]:
     """Offers the promotion. That is no finding, because it widens what a node holds."""
     own = node.trust.chain_of(node.own.record)
     if own is None or node.trust.is_locally_revoked(own):
@@ -38,13 +38,13 @@ def advice(node: Node) -> list[str]:
     ]
 
 
-def _serves_hosts_as_writer(node: Node) -> bool:
+def _serves_hosts_as_writer(node: NodeParts) -> bool:
     """Whether it looks like a person's further machine, although its record has no mark."""
     is_unnamed = is_unnamed_org(node.settings.namespace)
     return is_unnamed and bool(node.projects.entries) and ISSUER not in node.keyring.names()
 
 
-def _candidates(node: Node) -> list[str]:
+def _candidates(node: NodeParts) -> list[str]:
     """The person's other machines. No record says which nodes were given the issuer key."""
     names = []
     for member in node.roster.local_members():

@@ -10,6 +10,7 @@ import trio
 
 from hive.errors import HiveError
 from hive.federation.file import current_orgs, holds_root
+from hive.node.assembly.parts import NodeParts
 from hive.node.home import ISSUER, ORG
 from hive.node.monitoring.federation.thefts import (
     StolenAgent,
@@ -22,7 +23,6 @@ from hive.node.monitoring.federation.thefts import (
     stolen_nodes_of,
     stolen_root,
 )
-from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names
 from hive.node.reporting.findings import Code, Finding
 from hive.trust.identity.departures import departures
@@ -37,7 +37,7 @@ _KEY_NAMES: Final = {
 _MOVE: Final = "`hive init --move --up`, which keeps your memories and agents under new keys"
 
 
-async def findings(node: Node) -> list[Finding]:
+async def findings(node: NodeParts) -> list[Finding]:
     """This organisation's stolen keys, and those of a partner that endanger the federation."""
     own = stolen_nodes_of(node.trust, node.own.org)
     own = [stolen for stolen in own if stolen.record.inception != node.own.inception]
@@ -51,7 +51,7 @@ async def findings(node: Node) -> list[Finding]:
     return found
 
 
-def _partners_to_check(node: Node) -> list[bytes]:
+def _partners_to_check(node: NodeParts) -> list[bytes]:
     """A partner's theft matters if it is a root holder, or if this node can expel it."""
     if node.trust.root is None or node.trust.own_exits():
         return []
@@ -61,14 +61,14 @@ def _partners_to_check(node: Node) -> list[bytes]:
     return [org.inception for org in orgs if may_expel or org.name in holders]
 
 
-def _can_sign_root(node: Node) -> bool:
+def _can_sign_root(node: NodeParts) -> bool:
     try:
         return holds_root(node.trust, node.keyring)
     except HiveError:  # the check of custody reports a key that cannot be read
         return False
 
 
-def _org_findings(node: Node, stolen: StolenNode) -> Iterator[Finding]:
+def _org_findings(node: NodeParts, stolen: StolenNode) -> Iterator[Finding]:
     trust = node.trust
     is_own = stolen.chain.org == node.own.org
     label = full_label(stolen.record.name, stolen.record.inception)
@@ -86,12 +86,12 @@ def _org_findings(node: Node, stolen: StolenNode) -> Iterator[Finding]:
         yield finding(Code.ISSUER_KEY_STOLEN)
 
 
-def _next_step(node: Node, stolen: StolenNode) -> str:
+def _next_step(node: NodeParts, stolen: StolenNode) -> str:
     """The remedy of the highest stolen key, because its thief could undo any other."""
     return _step_before_agents(node, stolen) or _end_previous_issuer(node, stolen)
 
 
-def _step_before_agents(node: Node, stolen: StolenNode) -> str:
+def _step_before_agents(node: NodeParts, stolen: StolenNode) -> str:
     """Empty once new keys of agents are out of the thief's reach."""
     trust = node.trust
     root = stolen_root(trust, stolen)
@@ -113,7 +113,7 @@ def _step_before_agents(node: Node, stolen: StolenNode) -> str:
     return ""
 
 
-def _leave_federation(node: Node, stolen: StolenNode) -> str:
+def _leave_federation(node: NodeParts, stolen: StolenNode) -> str:
     if stolen.chain.org != node.own.org:
         return (
             f"The thief controls this federation. Ask {stolen.chain.org_name} for an invite to its "
@@ -125,7 +125,7 @@ def _leave_federation(node: Node, stolen: StolenNode) -> str:
     return f"The thief controls this federation. Run {_MOVE}. Then invite your partners again."
 
 
-def _replace_organisation(node: Node, stolen: StolenNode) -> str:
+def _replace_organisation(node: NodeParts, stolen: StolenNode) -> str:
     """The root is safe, so its holders can expel the organisation."""
     assert node.trust.root is not None
     root, name = node.trust.root.record, stolen.chain.org_name
@@ -141,7 +141,7 @@ def _replace_organisation(node: Node, stolen: StolenNode) -> str:
     return f"Run {_MOVE}, and have a root holder ({listed_names(holders)}) run {expel}. {rejoin}"
 
 
-def _remove_holder(node: Node, stolen: StolenNode, others: Sequence[str]) -> str:
+def _remove_holder(node: NodeParts, stolen: StolenNode, others: Sequence[str]) -> str:
     """If the threshold needs every holder, it must be lowered first, but not for the thief's key.
 
     Each change replaces a holder's key with its successor, so two changes lock the thief out.
@@ -155,7 +155,7 @@ def _remove_holder(node: Node, stolen: StolenNode, others: Sequence[str]) -> str
     return f"Each root holder runs `{command}`, which says whose turn is next."
 
 
-def _end_previous_issuer(node: Node, stolen: StolenNode) -> str:
+def _end_previous_issuer(node: NodeParts, stolen: StolenNode) -> str:
     keys = shlex.quote(str(node.home.keys)) if ORG in node.keyring.names() else "DIR"
     return (
         f"End the previous key: run `hive org revoke {stolen.chain.org_name} --kind "
@@ -196,7 +196,7 @@ def _times(count: int) -> str:
     return " twice" if count > 1 else ""
 
 
-def revocation_warnings(node: Node, subject: NodeRecord, now_ms: int) -> list[str]:
+def revocation_warnings(node: NodeParts, subject: NodeRecord, now_ms: int) -> list[str]:
     """Names the organisation's keys that stay valid when this node is revoked as stolen."""
     stolen = as_stolen(node.trust, subject.inception, now_ms)
     found = list(_org_findings(node, stolen)) if stolen else []

@@ -18,9 +18,9 @@ import trio
 from hive.federation.file import issuers_of, orgs_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
+from hive.node.assembly.parts import NodeParts
 from hive.node.identity.agent_table import DERIVED, AgentFilter
 from hive.node.issuer.own_machines import personal_namespace
-from hive.node.node import Node
 from hive.node.trust.seals import all_heads
 from hive.trust.identity.clones import sources_of
 from hive.trust.identity.departures import departures
@@ -200,7 +200,7 @@ def needs_new_federation(trust: TrustState, org: bytes) -> bool:
 # Agents' keys.
 
 
-async def stolen_agents(node: Node, thefts: Sequence[StolenNode]) -> list[StolenAgent]:
+async def stolen_agents(node: NodeParts, thefts: Sequence[StolenNode]) -> list[StolenAgent]:
     """The unrevoked agents that signed on a stolen node, or that it shared with this node."""
     if not thefts:
         return []
@@ -230,7 +230,7 @@ def _exposed_until_ms(trust: TrustState, stolen: StolenNode) -> int:
     return min([stolen.revoked_ms, *later_ms])
 
 
-def _shared_agents(node: Node, stolen: NodeRecord) -> bool:
+def _shared_agents(node: NodeParts, stolen: NodeRecord) -> bool:
     """Whether both are standbys, or one was restored or copied from the other."""
     own = node.trust.signed(node.own.record)
     if own is None or not isinstance(own.record, NodeRecord):
@@ -240,7 +240,7 @@ def _shared_agents(node: Node, stolen: NodeRecord) -> bool:
     return are_standbys or is_clone or _descends_from(stolen, own.record.inception)
 
 
-async def _local_agents(node: Node) -> list[Inception]:
+async def _local_agents(node: NodeParts) -> list[Inception]:
     agents: list[Inception] = []
     after = ""
     while True:
@@ -250,7 +250,7 @@ async def _local_agents(node: Node) -> list[Inception]:
             return agents
 
 
-def _stolen_agent(node: Node, agent: Inception, exposed_ms: int) -> StolenAgent | None:
+def _stolen_agent(node: NodeParts, agent: Inception, exposed_ms: int) -> StolenAgent | None:
     """None if the agent is newer, is revoked, was rotated twice, or has no key on a disk."""
     trust = node.trust
     signed = node.agents.newest_record(agent)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import Code, Finding
 
 
-def status(node: Node) -> View:
+def status(node: NodeParts) -> View:
     """The slots in use, their limit, the refusals since the start, and the limit of open files."""
     slots = node.connections
     return {
@@ -18,7 +18,7 @@ def status(node: Node) -> View:
     }
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """A warning while most slots are taken."""
     slots = node.connections
     if not slots.is_scarce:

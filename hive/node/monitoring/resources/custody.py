@@ -12,10 +12,10 @@ from hive.custody.location import Location
 from hive.custody.signer import WrongPin
 from hive.errors import HiveError
 from hive.federation.file import current_issuers
+from hive.node.assembly.parts import NodeParts
 from hive.node.home import DATAGRAM, ISSUER, NODE, ORG, ROOT
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.monitoring.federation.standby_roles import promotion_step
-from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import Code, Finding, sentence
 
@@ -26,7 +26,7 @@ _STANDBY_REMEDY: Final = (
 )
 
 
-def status(node: Node) -> list[View]:
+def status(node: NodeParts) -> list[View]:
     """Each device that holds a current key, with the outcome of its last request."""
     found: dict[str, View] = {}
     for name, signer in sorted(node.signers.in_devices.items()):
@@ -57,7 +57,7 @@ def _device(location: Location) -> View:
     }
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """A warning for each failing device, expiring token, unusable key file or rotated issuer."""
     found = [_device_finding(device) for device in status(node) if device["error"]]
     found += _expiring_tokens(node)
@@ -85,7 +85,7 @@ def _device_finding(device: View) -> Finding:
     return code.finding(cause, sentence(device["hint"]), device["error"])
 
 
-def _key_remedy(node: Node) -> str:
+def _key_remedy(node: NodeParts) -> str:
     if not node.standbys.is_member:
         return _STANDBY_REMEDY
     return (
@@ -96,7 +96,7 @@ def _key_remedy(node: Node) -> str:
     )
 
 
-def advice(node: Node) -> list[str]:
+def advice(node: NodeParts) -> list[str]:
     """Names an absent root key. That is no finding, because operators may keep it offline."""
     names = node.keyring.names()
     root = node.trust.root
@@ -111,7 +111,7 @@ def advice(node: Node) -> list[str]:
     ]
 
 
-def _unusable_key_files(node: Node) -> Iterator[Finding]:
+def _unusable_key_files(node: NodeParts) -> Iterator[Finding]:
     """A running node has its keys in memory, so a bad file would only show at the next start.
 
     Agents' key files are left out, because there can be too many to read for each scrape.
@@ -134,7 +134,7 @@ def _unusable_key_files(node: Node) -> Iterator[Finding]:
         )
 
 
-def _expiring_tokens(node: Node) -> Iterator[Finding]:
+def _expiring_tokens(node: NodeParts) -> Iterator[Finding]:
     locations = {each.location.uri: each.location for each in node.signers.in_devices.values()}
     for _, location in sorted(locations.items()):
         lifetime = device_at(location).lifetime_at(location)

@@ -7,8 +7,8 @@ from typing import Final
 import trio
 
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
+from hive.node.assembly.parts import NodeParts
 from hive.node.config import MIB
-from hive.node.node import Node
 from hive.node.reporting.findings import (
     WRITES,
     Code,
@@ -34,7 +34,7 @@ _HUNG: Final = Code.DISK_HUNG.finding(
 )
 
 
-def write_findings(node: Node) -> list[Finding]:
+def write_findings(node: NodeParts) -> list[Finding]:
     """A pool's own watchdog reports a late commit."""
     found = failures(node)
     if not found and node.pool is None and node.driver.is_commit_late:
@@ -42,13 +42,13 @@ def write_findings(node: Node) -> list[Finding]:
     return [stopping(finding, WRITES) for finding in found]
 
 
-async def retry_disk(node: Node) -> None:
+async def retry_disk(node: NodeParts) -> None:
     """Tries a failed disk again. A node that is not ready may get no write that would do so."""
     if node.store.write_failure and node.metrics.take_trial("disk", TRIAL_US):
         await trio.to_thread.run_sync(try_write, node.store)
 
 
-def failures(node: Node) -> list[Finding]:
+def failures(node: NodeParts) -> list[Finding]:
     """A full volume counts even while some commits still fit into the store's free pages."""
     if error := node.store.write_failure:
         found = from_reason("error", refusals.STORE_FAILED, str(error))
@@ -60,7 +60,7 @@ def failures(node: Node) -> list[Finding]:
     return [Code.DISK_FULL.finding(cause, _REMEDY, f"{free_bytes} bytes free", "error")]
 
 
-def space_findings(node: Node) -> list[Finding]:
+def space_findings(node: NodeParts) -> list[Finding]:
     """Warns before an erasure pass fails. A pass copies the store and the indexes."""
     size_bytes, free_bytes = node.store.volume_space()
     store_bytes = node.store.usage().bytes_used

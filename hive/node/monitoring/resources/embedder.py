@@ -16,7 +16,7 @@ from hive.search.entries import entry_of
 from hive.search.models import CUSTOM, MINILM_HINT
 
 if TYPE_CHECKING:
-    from hive.node.node import Node
+    from hive.node.assembly.parts import NodeParts
 
 SAMPLE_COUNT: Final = 256
 SAMPLE_REACH_ROWS: Final = 8
@@ -24,7 +24,7 @@ SAMPLE_REACH_ROWS: Final = 8
 UNCOVERED_PERCENT_MIN: Final = 10
 
 
-def embedder_status(node: Node) -> View:
+def embedder_status(node: NodeParts) -> View:
     """The progress of a model that runs in the background; empty for the default model."""
     if not node.storage.embedding.is_deferred:
         return {}
@@ -37,14 +37,14 @@ def embedder_status(node: Node) -> View:
     }
 
 
-async def try_model(node: Node) -> None:
+async def try_model(node: NodeParts) -> None:
     """Tries an endpoint or a folder's model. A built-in model is not downloaded for this."""
     if node.storage.vectoriser.failure is None and node.settings.embedder in CUSTOM:
         with suppress(ModelUnavailable):  # the vectoriser logs it, and keeps it as its `failure`
             await node.storage.vectoriser.check()
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     failure = node.storage.vectoriser.failure
     if failure is None:
         return []
@@ -57,7 +57,7 @@ def findings(node: Node) -> list[Finding]:
     ]
 
 
-async def embedder_advice(node: Node) -> list[str]:
+async def embedder_advice(node: NodeParts) -> list[str]:
     """Says which memories are found only by their words, and what would change that."""
     advice = await trio.to_thread.run_sync(_language_advice, node)
     if count := node.storage.vectoriser.withheld_count:
@@ -68,7 +68,7 @@ async def embedder_advice(node: Node) -> list[str]:
     return advice
 
 
-def _language_advice(node: Node) -> list[str]:
+def _language_advice(node: NodeParts) -> list[str]:
     from hive.search.embedders.coverage import covers
     from hive.search.text.languages import detect
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import Code, Finding
 
 
-def status(node: Node) -> View:
+def status(node: NodeParts) -> View:
     """How many erased deltas may still be on disk, the erasure deadline, and the size of the
     cut-off deltas."""
     return {
@@ -17,11 +17,11 @@ def status(node: Node) -> View:
     }
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     return [*_failed_pass_findings(node), *_outside_interest_findings(node)]
 
 
-def _outside_interest_findings(node: Node) -> list[Finding]:
+def _outside_interest_findings(node: NodeParts) -> list[Finding]:
     """A forget erases without its log only under a lease, and if its signer is not revoked."""
     if not (names := node.facades.statistics.unerased_namespaces()):
         return []
@@ -34,7 +34,7 @@ def _outside_interest_findings(node: Node) -> list[Finding]:
     ]
 
 
-def _failed_pass_findings(node: Node) -> list[Finding]:
+def _failed_pass_findings(node: NodeParts) -> list[Finding]:
     """A warning while automatic erasure passes fail."""
     if (failure := node.storage.eraser.failure) is None:
         return []

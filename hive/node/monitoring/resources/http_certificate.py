@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.reporting.findings import Code, Finding
 from hive.wire.clock import iso_time
 
@@ -14,7 +14,7 @@ LIFETIME_DIVISOR: Final = 4
 """ACME clients renew when a third of the lifetime is left, so a quarter means that one is late."""
 
 
-def findings(node: Node, now_ms: int) -> list[Finding]:
+def findings(node: NodeParts, now_ms: int) -> list[Finding]:
     if node.metrics.http_certificate_ms is None:
         return []
     start_ms, end_ms = node.metrics.http_certificate_ms

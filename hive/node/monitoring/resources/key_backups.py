@@ -6,9 +6,9 @@ from typing import Final
 
 from hive.custody.backup_record import BackupRecord, load_record
 from hive.errors import HiveError
+from hive.node.assembly.parts import NodeParts
 from hive.node.home import AGENT_PREFIX, DATAGRAM, ISSUER, ORG, ROOT, SESSION_PREFIX
 from hive.node.identity.recovered_keys import rotations_since_backup
-from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.reporting.findings import Code, Finding
 from hive.node.retirement.keys import held_keys
@@ -21,7 +21,7 @@ _RECOVER: Final = (
 )
 
 
-def outdated_keys(node: Node, *, all_agents: bool = True) -> list[str]:
+def outdated_keys(node: NodeParts, *, all_agents: bool = True) -> list[str]:
     """The keys that have changed since their last backup; none if no backup is known.
 
     A scrape cannot afford `all_agents`. Datagram and session keys are replaced after any restore.
@@ -37,14 +37,14 @@ def outdated_keys(node: Node, *, all_agents: bool = True) -> list[str]:
     ]
 
 
-def _is_outdated(node: Node, record: BackupRecord, name: str) -> bool:
+def _is_outdated(node: NodeParts, record: BackupRecord, name: str) -> bool:
     try:
         return record.lacks(node.keyring, name)
     except HiveError:  # the file is damaged, so the backup is needed and must not be replaced
         return False
 
 
-def backup_findings(node: Node, *, all_agents: bool = True) -> list[Finding]:
+def backup_findings(node: NodeParts, *, all_agents: bool = True) -> list[Finding]:
     if not (names := outdated_keys(node, all_agents=all_agents)):
         return []
     cause = "Keys were added or changed since the last key backup, so a restore would lack them."
@@ -52,7 +52,7 @@ def backup_findings(node: Node, *, all_agents: bool = True) -> list[Finding]:
     return [Code.KEY_BACKUP_OUTDATED.finding(cause, remedy, listed_names(names))]
 
 
-def signing_findings(node: Node) -> list[Finding]:
+def signing_findings(node: NodeParts) -> list[Finding]:
     """Reports a root, organisation or issuer key file that predates the key's last change."""
     own = node.trust.chain_of(node.own.record)
     root = node.trust.root
@@ -79,7 +79,7 @@ def signing_findings(node: Node) -> list[Finding]:
     return found
 
 
-def agent_findings(node: Node) -> list[Finding]:
+def agent_findings(node: NodeParts) -> list[Finding]:
     """Reports the agents' key files that predate a rotation. It reads each of them."""
     if not _is_restored(node):
         return []
@@ -103,7 +103,7 @@ def agent_findings(node: Node) -> list[Finding]:
     ]
 
 
-def signing_warnings(node: Node) -> list[str]:
+def signing_warnings(node: NodeParts) -> list[str]:
     return [f"{finding['cause']} {finding['remedy']}" for finding in signing_findings(node)]
 
 
@@ -119,7 +119,7 @@ def _root_finding(can_others_sign: bool, has_current: bool) -> Finding:
     return Code.ROOT_KEY_OUTDATED.finding(cause, f"{_RECOVER.format(ROOT)} Otherwise {fallback}.")
 
 
-def _is_restored(node: Node) -> bool:
+def _is_restored(node: NodeParts) -> bool:
     own = node.trust.signed(node.own.record)
     is_clone = own and isinstance(own.record, NodeRecord) and sources_of(own.record)
     return node.is_copy or bool(is_clone)

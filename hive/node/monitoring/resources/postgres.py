@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from hive.errors import ConfigError, HiveError
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import READS, Code, Finding, sentence, stopping
 from hive.store.postgres.progress import CopyPaused, is_attached
 
 
-def status(node: Node) -> View | None:
+def status(node: NodeParts) -> View | None:
     """How much of the store has been copied to Postgres; None if the node has no database."""
     if (follower := node.storage.postgres) is None:
         return None
@@ -22,7 +22,7 @@ def status(node: Node) -> View | None:
     }
 
 
-def stops_reads(node: Node) -> bool:
+def stops_reads(node: NodeParts) -> bool:
     """Whether the search index is in a database that cannot be used."""
     follower = node.storage.postgres
     if follower is None or not follower.searches:
@@ -30,7 +30,7 @@ def stops_reads(node: Node) -> bool:
     return follower.failure is not None and not isinstance(follower.failure, CopyPaused)
 
 
-def outage_findings(node: Node) -> list[Finding]:
+def outage_findings(node: NodeParts) -> list[Finding]:
     follower = node.storage.postgres
     if not (follower and follower.failure and stops_reads(node)):
         return []
@@ -43,7 +43,7 @@ def _failure_finding(failure: HiveError) -> Finding:
     return Code.POSTGRES_FAILED.finding(cause, sentence(failure.hint), str(failure))
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     """Warnings while the database cannot be used or erased, unless that stops reads."""
     failure = node.storage.postgres.failure if node.storage.postgres else None
     if node.storage.postgres is None and is_attached(node.store):

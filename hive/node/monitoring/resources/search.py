@@ -8,9 +8,9 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError
+from hive.node.assembly.parts import NodeParts
 from hive.node.config import MIB
 from hive.node.monitoring.resources import postgres
-from hive.node.node import Node
 from hive.node.reporting.findings import READS, Code, Finding, sentence, stopping
 from hive.store.errors import DISK_HINT, has_no_room
 from hive.wire.clock import iso_time
@@ -20,7 +20,7 @@ TRIAL_S_MAX: Final = 3
 """An index that takes longer is still catching up, which is no failure."""
 
 
-async def try_search(node: Node) -> None:
+async def try_search(node: NodeParts) -> None:
     """Verifies and searches the index and records the outcome, unless Postgres is down."""
     if postgres.stops_reads(node):
         return
@@ -37,7 +37,7 @@ async def try_search(node: Node) -> None:
         node.indexer.note_failure(error)
 
 
-def outage_findings(node: Node) -> list[Finding]:
+def outage_findings(node: NodeParts) -> list[Finding]:
     """Reads go on if an open, embedded index only lacks a partner's rows or cannot be saved."""
     indexer = node.indexer
     if indexer.pass_failure is None or postgres.stops_reads(node):
@@ -49,7 +49,7 @@ def outage_findings(node: Node) -> list[Finding]:
     return [found if is_usable else stopping(found, READS)]
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     found = [] if node.indexer.pass_failure else _size_findings(node) + _past_findings(node)
     if reason := node.indexer.last_repair:
         cause = "A file of the search index was damaged. Its memories are indexed again."
@@ -61,7 +61,7 @@ def findings(node: Node) -> list[Finding]:
     return found
 
 
-def _past_findings(node: Node) -> list[Finding]:
+def _past_findings(node: NodeParts) -> list[Finding]:
     """Reports a failure that the trial does not repeat, such as that of one particular query."""
     if (failed := node.metrics.failed_read) is None:
         return []
@@ -81,7 +81,7 @@ def _failure_finding(code: Code, cause: str, error: HiveError, folder: Path) -> 
     return code.finding(cause, sentence(hint), str(error))
 
 
-def _size_findings(node: Node) -> list[Finding]:
+def _size_findings(node: NodeParts) -> list[Finding]:
     if not node.indexer.is_local:  # with search in Postgres, the limit only holds partners back
         return []
     size_mib = node.indexer.size_bytes / MIB

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import product
 from typing import Final
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import Code, Finding
 from hive.protocol.limits.space import Resource
@@ -24,7 +24,7 @@ _REMEDIES: Final = {
 }
 
 
-def status(node: Node) -> View:
+def status(node: NodeParts) -> View:
     """Part of the section `store`. The largest share comes first."""
     statistics = node.facades.statistics
     names = _org_names(node)
@@ -47,7 +47,7 @@ def status(node: Node) -> View:
     }
 
 
-def held_back(node: Node) -> list[tuple[str, Resource]]:
+def held_back(node: NodeParts) -> list[tuple[str, Resource]]:
     """The name of each organisation that is held back, with the resource that is short."""
     names = _org_names(node)
     held = set[tuple[bytes, Resource]](node.facades.statistics.held_back().items())
@@ -55,13 +55,13 @@ def held_back(node: Node) -> list[tuple[str, Resource]]:
     return sorted((names.get(org, org.hex()), resource) for org, resource in held)
 
 
-def held_back_flags(node: Node) -> dict[tuple[str, Resource], bool]:
+def held_back_flags(node: NodeParts) -> dict[tuple[str, Resource], bool]:
     """For every organisation and resource, whether the pair is in `held_back`."""
     pairs = product(sorted(_org_names(node).values()), Resource)
     return dict.fromkeys(pairs, False) | dict.fromkeys(held_back(node), True)
 
 
-def findings(node: Node) -> list[Finding]:
+def findings(node: NodeParts) -> list[Finding]:
     return [
         Code.ORG_HELD_BACK.finding(
             cause=f"{_NAMES[resource]} is filling up, and {name} uses more than its "
@@ -74,6 +74,6 @@ def findings(node: Node) -> list[Finding]:
     ]
 
 
-def _org_names(node: Node) -> dict[bytes, str]:
+def _org_names(node: NodeParts) -> dict[bytes, str]:
     records = (signed.record for signed in node.trust.records_of(OrgRecord))
     return {record.inception: record.name for record in records if isinstance(record, OrgRecord)}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hive.node.node import Node
+from hive.node.assembly.parts import NodeParts
 from hive.node.reporting.findings import WRITES, Code, Finding, from_reason, stopping
 from hive.protocol import refusals
 from hive.protocol.persistence.damage import damaged_records
@@ -10,7 +10,7 @@ from hive.store.lmdb import consistency
 from hive.store.lmdb.reindex import UNREADABLE
 
 
-def size_findings(node: Node) -> list[Finding]:
+def size_findings(node: NodeParts) -> list[Finding]:
     usage = node.store.usage()
     if usage.is_full:
         found = from_reason("error", refusals.STORE_FULL, f"{usage.bytes_used} bytes used")
@@ -21,13 +21,13 @@ def size_findings(node: Node) -> list[Finding]:
     return []
 
 
-def known_damage_findings(node: Node) -> list[Finding]:
+def known_damage_findings(node: NodeParts) -> list[Finding]:
     """Reports the corrupt entries that reads and background scrubbing have met."""
     count = node.store.damaged_count
     return [_damage_finding(f"{count} found")] if count else []
 
 
-def scan_findings(node: Node) -> list[Finding]:
+def scan_findings(node: NodeParts) -> list[Finding]:
     """Reads the whole store. Call it in a worker thread."""
     found = _residency_findings(node) + _replaced_store_findings(node)
     try:
@@ -64,7 +64,7 @@ def _damage_finding(detail: str) -> Finding:
     )
 
 
-def _residency_findings(node: Node) -> list[Finding]:
+def _residency_findings(node: NodeParts) -> list[Finding]:
     """Reports stored namespaces that a later residency rule forbids on this node."""
     outside = [n for n in node.store.namespaces() if not node.access.may_reside(node.own.peer, n)]
     if not outside:
@@ -79,7 +79,7 @@ def _residency_findings(node: Node) -> list[Finding]:
     ]
 
 
-def _replaced_store_findings(node: Node) -> list[Finding]:
+def _replaced_store_findings(node: NodeParts) -> list[Finding]:
     """Reports stores that a restore set aside, since only the operator deletes them."""
     replaced = node.home.replaced_stores
     if not replaced:

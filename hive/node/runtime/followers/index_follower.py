@@ -108,9 +108,9 @@ class IndexFollower(StoreFollower):
 
     # Priority of recalls.
 
-    async def follow(self, is_awaited: Callable[[], bool]) -> None:
+    async def follow(self) -> None:
         self._background_task = trio.lowlevel.current_task()
-        await super().follow(is_awaited)
+        await super().follow()
 
     @contextmanager
     def prioritise_recall(self) -> Iterator[None]:

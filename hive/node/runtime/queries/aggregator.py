@@ -51,15 +51,20 @@ class Aggregator(StoreFollower):
     failures = (Exception,)  # a broken OpenDP installation must not stop the node
     gather_s = GATHER_S
 
-    def __init__(self, driver: Driver, is_current: Callable[[], bool]) -> None:
+    def __init__(
+        self,
+        driver: Driver,
+        is_current: Callable[[], bool],
+        *,
+        uncommitted_rows: Callable[[Sequence[str]], Awaitable[list[int]]],
+        expired_rows: Callable[[Sequence[str]], Awaitable[frozenset[int]]],
+    ) -> None:
         super().__init__(driver.store)
         self._is_current = is_current
         self._driver, self._facades = driver, driver.facades
         self._tables: dict[tuple[str, str], _Followed] = {}
-        self.uncommitted_rows: Callable[[Sequence[str]], Awaitable[list[int]]] | None = None
-        """Set by the node; see `KeyOrder.uncommitted_rows`."""
-        self.expired_rows: Callable[[Sequence[str]], Awaitable[frozenset[int]]] | None = None
-        """Set by the node; see `GraphIndexer.expired_rows`."""
+        self._uncommitted_rows = uncommitted_rows
+        self._expired_rows = expired_rows
         self._changed.set()
 
     async def serve(self, job: Compute) -> None:
@@ -80,8 +85,8 @@ class Aggregator(StoreFollower):
 
     async def compute(self, job: Compute) -> Figures:
         """Computes an aggregate over the current store, and adds freshly drawn noise."""
-        void = await self.uncommitted_rows(list(job.namespaces)) if self.uncommitted_rows else []
-        void += await self.expired_rows(job.namespaces) if self.expired_rows else ()
+        void = await self._uncommitted_rows(list(job.namespaces))
+        void += await self._expired_rows(job.namespaces)
         hidden = map(DeltaId, self._facades.retention.hidden_ids())
         void += filter(None, await paced_map(self._reader.row_of, hidden))
         async with self._lock:

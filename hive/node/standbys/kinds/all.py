@@ -36,12 +36,14 @@ class SharedKinds:
         self.captures = Captures(node)
         self.erasures = ErasedPassages(node)
         self.imports = ImportHistory(node, self.erasures)
+        self.workload_rules = WorkloadRules(node, rules)
+        self.org_requests = OrgRequests(node, requests)
         for kind in (
             self.projects,
             FormerTrees(node),
-            WorkloadRules(node, rules),
+            self.workload_rules,
             self.invites,
-            OrgRequests(node, requests),
+            self.org_requests,
             self.schedule,
             self.cases,
             self.receipts,

@@ -22,7 +22,7 @@ from hive.node.trust.signing import record_time_ms
 from hive.protocol.ports import PutMeta, noted
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX, ended_digest, named_invite
-from hive.trust.identity.invite_ledger import USES_MAX, InviteLedger
+from hive.trust.identity.invite_ledger import NO_FACTS, USES_MAX, InviteLedger
 from hive.trust.identity.standbys import thefts
 from hive.wire.codec import Array, Fields, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import Digest, peer_id
@@ -40,7 +40,6 @@ class Invites(SnapshotKind):
         super().__init__(node)
         self._ledger = ledger
         self._makers = InviteMakers(node)
-        self.has_ended = self._makers.has_ended
         self._maker_by_id: dict[str, str] = noted(node.store, MAKERS_META, json.loads) or {}
 
     async def refusal_for(self, untrusted_request: bytes) -> EnrolmentReply | None:
@@ -74,7 +73,7 @@ class Invites(SnapshotKind):
 
     async def merge_cancellations(self, saved: SavedNode) -> bool:
         """Uses count too, or an invite that was used up there would admit another member here."""
-        theirs = InviteLedger()
+        theirs = InviteLedger(NO_FACTS)
         load_invites(saved.store, theirs)
         before = self._ledger.export()
         for issued in theirs.unexpired(record_time_ms()):
@@ -110,7 +109,7 @@ class Invites(SnapshotKind):
         theft_ms = self._last_theft_ms()
         for row in rows:
             maker, bodies = decode_untrusted(row.value, _VALUE, bytes_max=VALUE_BYTES_MAX)
-            received = InviteLedger()
+            received = InviteLedger(NO_FACTS)
             received.restore(bodies)
             for issued in received.unexpired(record_time_ms()):
                 invite = issued.invite

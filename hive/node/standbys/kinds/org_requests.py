@@ -30,8 +30,6 @@ class OrgRequests(SnapshotKind):
         super().__init__(node)
         self._ledger = ledger
         self._makers = InviteMakers(node)
-        ledger.makers = self._makers
-        ledger.on_change = self.publish
 
     async def merge_cancellations(self, saved: SavedNode) -> bool:
         open_ids = {entry.id for entry in self._ledger.stored() if entry.is_open}

@@ -21,8 +21,6 @@ class WorkloadRules(SnapshotKind):
     def __init__(self, node: SharingNode, rules: RuleStore) -> None:
         super().__init__(node)
         self._rules = rules
-        rules.on_change = self.publish
-        rules.standbys = node.standbys
 
     async def merge_cancellations(self, saved: SavedNode) -> bool:
         own = self._rules.signed

@@ -66,7 +66,7 @@ def erase(store, *rows):
 def in_background(rows, scenario):
     async def main():
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(rows.follow, lambda: False)
+            nursery.start_soon(rows.follow)
             await scenario()
             nursery.cancel_scope.cancel()
 

@@ -23,7 +23,7 @@ def steps(monkeypatch):
         taken.append((follower, [held.delta for held in batch]))
         return batch, reached
 
-    async def idle(follower, is_awaited):
+    async def idle(follower):
         await trio.sleep_forever()
 
     monkeypatch.setattr(IndexFollower, "_load", recording)

@@ -105,12 +105,12 @@ class Counted(SearchIndex):
 
 
 async def in_background(
-    following: Indexer, is_awaited: bool, meanwhile: Callable[[Indexer], Awaitable[None]]
+    following: Indexer, meanwhile: Callable[[Indexer], Awaitable[None]]
 ) -> None:
     """Runs the background loop until `meanwhile` returns."""
     async with trio.open_nursery() as nursery:
         following.start()
-        nursery.start_soon(following.follow, lambda: is_awaited)
+        nursery.start_soon(following.follow)
         await trio.lowlevel.checkpoint()
         await meanwhile(following)
         nursery.cancel_scope.cancel()
@@ -120,10 +120,10 @@ def followed(is_awaited: bool, meanwhile: Callable[[Indexer], Awaitable[None]]) 
     """Indexes a long backlog in the background until `meanwhile` returns."""
     store, projection = MemoryStore(), Counted()
     store.apply(put(chain_of(COUNT)))
-    following = make_indexer(store, lambda: projection)
+    following = make_indexer(store, lambda: projection, is_awaited=lambda: is_awaited)
     following.start()
 
-    trio.run(in_background, following, is_awaited, meanwhile)
+    trio.run(in_background, following, meanwhile)
     assert projection.last_row == COUNT == sum(projection.fed)
     return projection
 
@@ -183,12 +183,12 @@ def test_hnsw_graphs_grow_in_the_background_in_smaller_steps_while_a_client_wait
     monkeypatch.setattr(indexer, "GATHER_S", 0)
     store, projection = MemoryStore(), Graphed()
     store.apply(put(chain_of(2 * FEW_GRAPHED_ROWS)))
-    following = make_indexer(store, lambda: projection)
+    following = make_indexer(store, lambda: projection, is_awaited=lambda: is_awaited)
 
     async def main() -> None:
         await following.catch_up()
         assert projection.counts == []
-        await in_background(following, is_awaited, lambda _: projection.is_grown.wait())
+        await in_background(following, lambda _: projection.is_grown.wait())
 
     trio.run(main)
     assert projection.counts == ([FEW_GRAPHED_ROWS] * 3 if is_awaited else [GRAPHED_ROWS] * 2)
@@ -205,7 +205,7 @@ def test_a_crash_loses_little_of_the_hnsw_graphs(tmp_path: Path, monkeypatch: An
     async def main() -> None:
         async with trio.open_nursery() as nursery:
             following.start()
-            nursery.start_soon(following.follow, lambda: False)
+            nursery.start_soon(following.follow)
             await projection.is_grown.wait()
             nursery.cancel_scope.cancel()
 

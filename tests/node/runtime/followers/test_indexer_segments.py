@@ -32,17 +32,16 @@ def store(tmp_path, monkeypatch):
     return made
 
 
-def indexer_of(store, folder):
-    return make_indexer(store, lambda: SearchIndex(folder, EMBEDDER, is_lazy=True))
+def indexer_of(store, folder, **given):
+    return make_indexer(store, lambda: SearchIndex(folder, EMBEDDER, is_lazy=True), **given)
 
 
 def test_the_first_read_of_a_damaged_namespace_is_complete(store, tmp_path, monkeypatch):
     first_id = store.rows_after(0, 1)[0].delta.id
     [path] = [path for path in tmp_path.glob("*/*.segment") if first_id in path.read_bytes()]
     path.write_bytes(path.read_bytes().replace(first_id, bytes(32)))
-    indexer = indexer_of(store, tmp_path)
     reasons = []
-    indexer.log_repair = reasons.append
+    indexer = indexer_of(store, tmp_path, log_repair=reasons.append)
     fed = []
     feed = indexer.projection.feed
     monkeypatch.setattr(indexer.projection, "feed", lambda rows: fed.extend(rows) or feed(rows))
