@@ -198,11 +198,13 @@ def _report(
 ) -> None:
     report = outcome.report
     is_dry_run = outcome.examples is not None
+    refused = sum(importer.refused_link_count for importer in outcome.importers.values())
+    count -= refused
     data = {
         "count": count,
         "written": 0 if is_dry_run else report.links,
         "skipped": 0 if is_dry_run else count - report.links,
-        "invalid": len(faults),
+        "invalid": len(faults) + refused,
         "faults": faults,
         "ignored_fields": ignored,
         "headers": headers,
@@ -223,7 +225,7 @@ def _report(
         "changed in hive": report.links_changed_in_hive,
         "withheld": report.links_forgotten,
         "ended": report.links_ended,
-        "invalid": len(faults),
+        "invalid": len(faults) + refused,
     }
     session.warn({"warnings": report.warnings})
     for reason, times in report.left_out.items():

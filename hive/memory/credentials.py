@@ -1,8 +1,12 @@
 """Recognises private keys and tokens by their published formats.
 
 It prevents accidents, and does not stop a writer who disguises a secret. There is no entropy test,
-because memories are full of hashes and ids. The input is an encoded body, so every field is covered
-in one pass; a length byte can precede a token, so no pattern requires a boundary on its left.
+because memories are full of hashes and ids. The input is UTF-8 text, such as `texts_in` a body.
+
+Most prefixes occur only in tokens. A short one also ends ordinary words, as `hive_` ends
+`archive_`, so it counts only at the start of a word. Where a name or a sequence could follow the
+prefix, as in `ASIAPACIFICWAREHOUSE`, the match needs a second sign: it looks random, or a label
+such as "token" is near it.
 
 The patterns are hive's own, so that this pass can skip ordinary prose. The maintained rules of
 detect-secrets 1.5 take 0.16 ms for 300 characters and 0.27 s to load, which is too much beside a
@@ -13,59 +17,93 @@ from __future__ import annotations
 
 import re
 import string
+from collections.abc import Iterator
 from functools import cache
-from typing import Final
+from typing import Any, Final
 
-_TOKENS: Final = (
-    ("an AWS access key", rb"A(?:KIA|SIA|BIA|CCA)[A-Z2-7]{16}(?![A-Za-z0-9])"),
-    ("an AWS Bedrock key", rb"ABSK[A-Za-z0-9+/]{109}|bedrock-api-key-YmVkcm9jay[A-Za-z0-9+/]{30}"),
-    ("an Azure storage key", rb"AccountKey=([A-Za-z0-9+/]{86})=="),
+from hive.errors import MalformedFrame
+from hive.wire.codec import Unchecked, decode_typed
+
+_TOKENS_ANYWHERE: Final = (
+    ("an AWS access key", rb"A[KS]IA(?=[A-Z]{0,11}[2-7])[A-Z2-7]{16}(?![A-Za-z0-9])"),
+    ("an AWS Bedrock key", rb"bedrock-api-key-YmVkcm9jay[A-Za-z0-9+/]{30}"),
+    ("an Azure storage key", rb"AccountKey=[A-Za-z0-9+/]{86}(?===)"),
     ("a Microsoft Entra client secret", rb"Q~(?<=\dQ~)[\w~.-]{31}"),
-    ("a Google API key", rb"AIza[\w-]{35}|AQ\.[\w-]{40}"),
+    ("a Google API key", rb"AIzaSy[\w-]{33}"),
     ("a Google client secret", rb"GOCSPX-[\w-]{28}"),
     ("a Google access token", rb"ya29\.(?:c\.)?[\w-]{50}"),
-    ("a GitHub token", rb"gh[pousr]_[A-Za-z0-9]{36}|github_pat_\w{82}"),
-    ("a GitLab token", rb"gl(?:pat|dt|rtr?|ptt|oas|cbt|ffct|ft|imt|agent|soat)-[\w-]{20}"),
+    ("a GitHub token", rb"gh[pour]_[A-Za-z0-9]{36}(?![A-Za-z0-9])|github_pat_\w{82}"),
+    ("a GitLab token", rb"gl(?:pat|dt|rtr?|ptt|oas|cbt|ffct|ft|imt|agent|soat|wt)-[\w-]{20}"),
     ("a GitLab token", rb"GR1348941[\w-]{20}"),
     ("a Slack token", rb"xox[abeoprs]-\d{1,14}-[A-Za-z0-9-]{20}|xapp-\d-[A-Za-z0-9-]{40}"),
     ("a Slack webhook", rb"hooks\.slack\.com/(?:services|workflows|triggers)/(?:\w++/){2,3}\w{18}"),
     ("an Anthropic key", rb"sk-ant-[a-z]{3,5}\d\d-[\w-]{80}"),
     ("an OpenAI key", rb"sk-[\w-]{20,100}?T3BlbkFJ[\w-]{20}"),
     ("an OpenRouter key", rb"sk-or-v1-[0-9a-f]{64}"),
-    ("a Groq key", rb"gsk_[A-Za-z0-9]{52}"),
     ("a Perplexity key", rb"pplx-[A-Za-z0-9]{48}"),
-    ("a Hugging Face token", rb"hf_[A-Za-z]{34}(?![A-Za-z])|_org_(?<=api_org_)[A-Za-z]{34}"),
-    ("a Stripe key", rb"k_(?<=[sr]k_)(?:live|prod)_[A-Za-z0-9]{24}"),
     ("a Shopify token", rb"shp(?:at|ca|pa|ss)_[0-9a-fA-F]{32}"),
     ("a SendGrid key", rb"SG\.[\w-]{22}\.[\w-]{43}"),
-    ("an npm token", rb"npm_[A-Za-z0-9]{36}"),
     ("a PyPI token", rb"pypi-AgE[\w-]{50}"),
     ("a RubyGems key", rb"rubygems_[0-9a-f]{48}"),
     ("an Atlassian token", rb"ATATT3[\w=-]{100}"),
     ("a Linear key", rb"lin_api_[A-Za-z0-9]{40}"),
     ("a Notion token", rb"ntn_\d{11}[A-Za-z0-9]{35}"),
     ("a Sentry token", rb"sntrys_eyJ[A-Za-z0-9+/]{40}|sntryu_[0-9a-f]{64}"),
-    ("a Grafana token", rb"gl(?:c|sa)_[A-Za-z0-9+/]{32}"),
-    ("a Databricks token", rb"dapi[0-9a-f]{32}"),
     ("a DigitalOcean token", rb"do[opr]_v1_[0-9a-f]{64}"),
     ("a Heroku key", rb"HRKU-AA[\w-]{58}"),
     ("a Terraform token", rb"\.atlasv1\.[\w=-]{60}"),
-    ("a Vault token", rb"hv[sbr]\.[\w-]{24}"),
     ("a 1Password token", rb"ops_eyJ[A-Za-z0-9+/]{100}"),
     ("a Doppler token", rb"dp\.(?:pt|st|sa|ct)\.(?:[\w-]{1,35}\.)?[A-Za-z0-9]{40}"),
-    ("an age key", rb"AGE-SECRET-KEY-1[A-Z0-9]{58}"),
+    ("an age key", rb"AGE-SECRET-KEY-(?:PQ-)?1[A-Z0-9]{58}"),
     ("a JWT", rb"\.eyJ[\w-]{10,}+\.[\w-]{40}"),
-    ("a hive token", rb"hive_(?:[0-9a-f]{64}|task_[a-z2-7]{64})"),
 )
 """Each alternative starts with a literal, so that the search skips most positions."""
-_ALPHABET: Final = (string.ascii_letters + string.digits + "_-+/~").encode()
+_TOKENS_AT_WORD_START: Final = (
+    ("an AWS access key", rb"A(?:KIA[A-Z2-7]{16}|(?:SIA|BIA|CCA)([A-Z2-7]{16}))(?![A-Za-z0-9])"),
+    ("an AWS Bedrock key", rb"ABSK[A-Za-z0-9+/]{109}"),
+    ("a Google API key", rb"AIza[\w-]{35}|AQ\.([\w-]{40})"),
+    ("a GitHub token", rb"gh[pousr]_([A-Za-z0-9]{36})"),
+    ("a Groq key", rb"gsk_([A-Za-z0-9]{52})"),
+    ("a Hugging Face token", rb"hf_([A-Za-z]{34})(?![A-Za-z])|api_org_([A-Za-z]{34})"),
+    ("a Stripe key", rb"sk_(?:live|prod)_([A-Za-z0-9]{24})|rk_(?:live|prod)_([A-Za-z0-9]{24})"),
+    ("an npm token", rb"npm_(?![0-9a-f]{40})([A-Za-z0-9]{36})"),  # not a cache key's hash
+    ("a Grafana token", rb"gl(?:c|sa)_([A-Za-z0-9+/]{32})"),
+    ("a Databricks token", rb"dapi[0-9a-f]{32}"),
+    ("a Vault token", rb"hv[sbr]\.([\w-]{24})"),
+    ("a hive token", rb"hive_(?:[0-9a-f]{64}|task_[a-z2-7]{64})"),
+)
+"""Their prefixes also occur inside words, base64 or sequences.
+
+A group marks a random part in whose place ordinary text could stand.
+"""
+
+_ALPHABET: Final = (string.ascii_letters + string.digits + "_-+/~.=").encode()
 _MASK: Final = bytes(byte in _ALPHABET for byte in range(256))
-_RUN_LENGTH: Final = 20
-_RUN: Final = b"\1" * _RUN_LENGTH
-"""A token has this many characters of `_ALPHABET` in a row, which prose seldom has."""
-_BEFORE_RUN: Final = 26
-_FROM_RUN: Final = 32
-"""How far a match can extend before the start of its first run, and from that of its last."""
+_RUN: Final = b"\1" * 20
+"""Every match has only characters of `_ALPHABET`, and at least this many. Prose seldom does."""
+
+_BOUNDARIES: Final = (
+    rb"(?<![A-Za-z0-9])\d*",  # a separator, or a line number
+    rb"\\(?:[abefnrtv]|x\w{2}|u\w{4}|U\w{8})",  # backslash escapes
+    rb"%(?:25)*[0-9A-Fa-f]{2}|=[0-9A-F]{2}",  # URLs, and quoted-printable mail
+    rb"\[[\d;]*[mK]|\^[IJM@]",  # a terminal's colours and control characters
+    rb"`[nrt]|%[ns]",  # PowerShell's escapes, and format strings
+    rb"(?<![\w-])-[A-Za-z]",  # an option with its value attached, as in `-pTOKEN`
+)
+_WORD_START: Final = rb"(?:%b)\Z" % b"|".join(_BOUNDARIES)
+_BOUNDARY_BYTES_MAX: Final = 24
+
+_LABEL: Final = (
+    rb"(?i)token|secret|credential|bearer|authorization|(?:access|api).?key|vault"
+    rb"|(?<![a-z])(?:aws|amz)|(?<![\w+/])[a-z0-9+/]{40}(?![\w+/])"
+)
+"""What stands beside a token in a real file. The 40 characters are the secret of an AWS key."""
+_LABEL_DISTANCE: Final = 100
+_NAME_PART: Final = rb"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+"
+_UNPRONOUNCEABLE: Final = rb"(?i)[^aeiouy]{5}|[jvz][^aeiouy]|q[^u]"
+_ORDINARY_SHARE: Final = 0.75
+"""The share of its characters that a name has in words, or a DNA sequence in the four bases."""
+_PLACEHOLDER_LENGTH: Final = 20
 
 _ARMOUR_LINE: Final = rb"(BEGIN|END) [A-Z0-9 ]{0,20}PRIVATE KEY(?: BLOCK)? ?-{4,5}"
 _ARMOUR_DISTANCE: Final = 400
@@ -92,6 +130,26 @@ _NO_PASSWORD: Final = (
 """The start of a variable, a placeholder, a path or a call."""
 
 
+def texts_in(body: bytes) -> bytes:
+    """The text fields of an encoded body, separated by zero bytes.
+
+    In the encoding a length precedes each field, and it may look like the end of a word.
+    """
+    try:
+        fields = decode_typed(body, Unchecked(), bytes_max=len(body))
+    except MalformedFrame:  # ingress does not read bodies, so a stored one can have any content
+        return body
+    texts: list[str] = []
+    arrays: list[Any] = [(fields,)]
+    for array in arrays:
+        for field in array:
+            if type(field) is str:
+                texts.append(field)
+            elif type(field) is tuple:
+                arrays.append(field)
+    return "\0".join(texts).encode()
+
+
 def secret_in(data: bytes) -> str:
     """Like `credential_in`, and also finds a `PASSWORD` in a URL or after its name."""
     if kind := credential_in(data):
@@ -108,14 +166,29 @@ def credential_in(data: bytes) -> str:
     if data.find(b"PRIVATE KEY") >= 0 and _has_private_key(data):
         return "a private key"
     mask = data.translate(_MASK)
-    if (first := mask.find(_RUN)) < 0:
+    if (start := mask.find(_RUN)) < 0:
         return ""
-    if not _any_token().search(data, first - _BEFORE_RUN, mask.rfind(_RUN) + _FROM_RUN):
-        return ""
-    for kind, pattern in _TOKENS:
-        if not all(map(_is_placeholder, re.finditer(pattern, data))):
+    end = (mask + b"\0").index(0, mask.rfind(_RUN))
+    return _token_in(data) if _any_token().search(data, start, end) else ""
+
+
+def _token_in(data: bytes) -> str:
+    for kind, pattern in _TOKENS_ANYWHERE:
+        if any(map(_is_token, _matches(pattern, data))):
+            return kind
+    for kind, pattern in _TOKENS_AT_WORD_START:
+        if any(map(_is_token, filter(_starts_word, _matches(pattern, data)))):
             return kind
     return ""
+
+
+def _matches(pattern: bytes, data: bytes) -> Iterator[re.Match[bytes]]:
+    """Also those that overlap, so that a harmless match cannot hide the start of a token."""
+    search = re.compile(pattern).search
+    start = 0
+    while match := search(data, start):
+        yield match
+        start = match.start() + 1
 
 
 def _has_private_key(data: bytes) -> bool:
@@ -137,10 +210,51 @@ def _has_private_key(data: bytes) -> bool:
 
 @cache
 def _any_token() -> re.Pattern[bytes]:
-    return re.compile(b"|".join(pattern for _, pattern in _TOKENS))
+    tokens = (*_TOKENS_ANYWHERE, *_TOKENS_AT_WORD_START)
+    return re.compile(b"|".join(pattern for _, pattern in tokens))
 
 
-def _is_placeholder(match: re.Match[bytes]) -> bool:
+def _starts_word(match: re.Match[bytes]) -> bool:
+    start = match.start()
+    before = max(0, start - _BOUNDARY_BYTES_MAX)
+    return bool(re.compile(_WORD_START).search(match.string, before, start))
+
+
+def _is_token(match: re.Match[bytes]) -> bool:
+    if _is_placeholder(match[0][-_PLACEHOLDER_LENGTH:]):
+        return False
+    if not (group := match.lastindex):
+        return True
+    is_ordinary = _is_sequence(match[group]) or _is_name(match[group])
+    return not is_ordinary or _has_label(match)
+
+
+def _is_placeholder(end: bytes) -> bool:
     """Manuals show tokens that end in EXAMPLE, in one repeated character, or in several words."""
-    end = match[match.lastindex or 0][-_RUN_LENGTH:]
     return end.endswith(b"EXAMPLE") or len(set(end[-12:])) == 1 or bool(re.fullmatch(_WORDS, end))
+
+
+def _is_sequence(text: bytes) -> bool:
+    """Whether it is DNA or RNA. A primer may have a few letters that stand for several bases."""
+    return sum(map(text.count, b"ACGTU")) >= _ORDINARY_SHARE * len(text)
+
+
+def _is_name(text: bytes) -> bool:
+    """Whether it reads as joined words, such as `readHighVoltageSupply` or `PACIFICWAREHOUSE`."""
+    parts = re.findall(_NAME_PART, text)
+    words = [part for part in parts if _is_pronounceable(part)]
+    return sum(map(len, words)) >= _ORDINARY_SHARE * sum(map(len, parts))
+
+
+def _is_pronounceable(part: bytes) -> bool:
+    vowel_count = sum(map(part.lower().count, b"aeiouy"))
+    has_vowels = 5 * vowel_count >= len(part) >= 3
+    return has_vowels and not re.search(_UNPRONOUNCEABLE, part)
+
+
+def _has_label(match: re.Match[bytes]) -> bool:
+    """A name that is called, as in `token = hvs.readTokenFromEnvironment()`, has none."""
+    start, end = match.span()
+    _, after = re.split(rb"(?![\w-])", match.string[end : end + _LABEL_DISTANCE], maxsplit=1)
+    before = match.string[max(0, start - _LABEL_DISTANCE) : start]
+    return not after.startswith(b"(") and bool(re.search(_LABEL, before + b" " + after))

@@ -35,7 +35,7 @@ from hive.api.calls.results import UNCONFIRMED_KEYS
 from hive.api.cut_off.lookup import as_held, is_adoptable, is_found, is_visible
 from hive.api.lookup import current_in, life_of, lives_by_key
 from hive.errors import MalformedFrame, QuorumNotMet, Refused, StateError
-from hive.memory.credentials import credential_in
+from hive.memory.credentials import credential_in, texts_in
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody, InvalidateBody, body_for, content_of
 from hive.memory.deltas.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Header, Kind
@@ -189,7 +189,7 @@ class Restoration:
 
     def _refused_credential(self, delta: Delta) -> str:
         """The kind of a credential that its namespace refuses. It must not block the others."""
-        kind = credential_in(delta.body)
+        kind = credential_in(texts_in(delta.body))
         return kind if kind and is_screened(self._call.node, delta.header.namespace) else ""
 
     def _private_layout(self, delta: Delta) -> Layout | None:

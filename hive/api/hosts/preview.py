@@ -7,7 +7,7 @@ from functools import partial
 from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.call import Call
-from hive.memory.credentials import credential_in
+from hive.memory.credentials import credential_in, texts_in
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.queries.filters import NO_FILTER
@@ -65,7 +65,7 @@ def name_credentials(call: Call, plan: Plan) -> None:
     """Tells the caller which entries stay behind for a credential, by their ids."""
     call.warnings += [
         f"{held.delta.id.hex()[:12]} stays in {held.delta.header.namespace}, because it contains "
-        f"what looks like {credential_in(held.delta.body)}."
+        f"what looks like {credential_in(texts_in(held.delta.body))}."
         for held in plan.with_credentials[:NAMED_COUNT_MAX]
     ]
     if rest := [held.delta.id.hex()[:12] for held in plan.with_credentials[NAMED_COUNT_MAX:]]:

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple, Protocol
 
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, Refused, StateError
-from hive.memory.credentials import secret_in
+from hive.memory.credentials import secret_in, texts_in
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import ACTION_OF, PARENT_COUNT_MAX, Header, Kind
 from hive.memory.deltas.expiry import expires_at_ms, expiry_in
@@ -130,7 +130,8 @@ async def require_admissible(
     def summarise(draft: Draft) -> _Summary:
         body = require_sayable(draft)
         size, sets_expiry = size_of_draft(draft, len(body)), _sets_expiry(node, draft)
-        return _Summary(draft.kind, size, secret_in(body), sets_expiry and not is_restore)
+        secret = secret_in(texts_in(body))
+        return _Summary(draft.kind, size, secret, sets_expiry and not is_restore)
 
     if not (summaries := await paced_map(summarise, drafts)):
         return Admission([], is_allowed=True)

@@ -13,7 +13,7 @@ import trio
 from hive.graph.marks import stance_of
 from hive.lazy_dataclass import dataclass
 from hive.memory.conversations import MESSAGE_KIND
-from hive.memory.credentials import credential_in
+from hive.memory.credentials import credential_in, texts_in
 from hive.memory.deltas.bodies import Body, Content, InvalidateBody, LinkBody, LinkBodyV2
 from hive.memory.deltas.delta import Header, Kind
 from hive.memory.deltas.log import Head, Held
@@ -270,7 +270,7 @@ def why_it_stays(node: Finding, layout: Layout, held: Held) -> str:
     if is_shared and content and is_marked_private(content):
         return MARKED_PRIVATE
     refuses = refuses_credentials(node.settings, access.policies, destination, is_shared=is_shared)
-    return CREDENTIALS if refuses and credential_in(held.delta.body) else ""
+    return CREDENTIALS if refuses and credential_in(texts_in(held.delta.body)) else ""
 
 
 def _is_about_an_entry(body: Body) -> bool:

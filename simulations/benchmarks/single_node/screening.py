@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from hive.client.client import connect
-from hive.memory.credentials import credential_in
+from hive.memory.credentials import credential_in, texts_in
 from hive.memory.deltas.bodies import Content, body_for
 from hive.memory.deltas.delta import SALT_BYTES
 
@@ -65,7 +65,7 @@ def measure(memory_count: int = 512) -> ScreeningReport:
                     client.call("remember_many", items=items)
                 writing_s, started_s = time.process_time() - started_s, time.thread_time()
                 for body in bodies:
-                    credential_in(body)
+                    credential_in(texts_in(body))
                 screening_s = time.thread_time() - started_s
                 added[name] = screening_s / (writing_s - screening_s)
     return ScreeningReport(added)

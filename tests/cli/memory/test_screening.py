@@ -28,3 +28,47 @@ def test_commons_refuses_a_credential_even_without_partners(laptop, tmp_path):
         done = laptop.type(*words, "-n", "commons/ops")
         assert (bool(done.exit_code), "refuses credentials" in done.stderr) == (True, True)
     assert not laptop.ask("log")["entries"]
+
+
+def test_skip_invalid_leaves_out_a_row_with_a_credential_and_keeps_its_record(laptop, tmp_path):
+    def load(*rows, flags=()):
+        table.write_text("\n".join(["id,text", *rows, ""]))
+        return laptop.type("import", str(table), "-n", "commons", "--sync", "--yes", *flags)
+
+    def texts():
+        return sorted(each["text"] for each in laptop.ask("list", "-n", "commons")["memories"])
+
+    table = tmp_path / "a.csv"
+    assert not load("1,Pumps", "2,Valves", "3,Seals").exit_code
+    rows = "1,Pumps", f"2,Valves {TOKEN}", "3,New seals", f"4,{TOKEN}", "5,Filters"
+    assert "`--skip-invalid`" in load(*rows).stderr
+    assert texts() == ["Pumps", "Seals", "Valves"]
+    done = load(*rows, flags=["--skip-invalid"])
+    assert "a.csv:3: it has what looks like a GitHub token" in " ".join(done.output.split())
+    assert TOKEN not in done.output
+    assert texts() == ["Filters", "New seals", "Pumps", "Valves"]
+    assert not load("1,Pumps", "2,New valves", "3,New seals", "4,Keys", "5,Filters").exit_code
+    assert texts() == ["Filters", "Keys", "New seals", "New valves", "Pumps"]
+
+
+def test_skip_invalid_leaves_out_a_link_or_a_json_record_but_no_paragraph(laptop, tmp_path):
+    def load(name, text, *command):
+        (tmp_path / name).write_text(text)
+        return laptop.type(*command, str(tmp_path / name), "-n", "commons", "--skip-invalid")
+
+    assert load("a.md", f"harmless\n\n{TOKEN}", "import").exit_code
+    for done in (
+        load("b.csv", f"subject,relation,object\na,b,c\nci,uses,{TOKEN}\n", "kg", "import"),
+        load("c.jsonl", f'{{"text": "d", "source": "{TOKEN}"}}\n{{"text": "e"}}\n', "import"),
+    ):
+        assert not done.exit_code
+        assert "it has what looks like a GitHub token" in " ".join(done.output.split())
+        assert TOKEN not in done.output
+        assert "already known" not in done.output
+    assert len(laptop.ask("kg", "query", "a")["links"]) == 1
+    assert [each["text"] for each in laptop.ask("list", "-n", "commons")["memories"]] == ["e"]
+
+
+def test_commons_stores_a_file_name_that_ends_like_a_prefix(laptop):
+    text = f"The backup is archive_{'0123abcd' * 8}.tar.gz"
+    assert not laptop.ask("remember", text, "-n", "commons").get("warnings")
