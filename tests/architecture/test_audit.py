@@ -6,12 +6,14 @@
 import re
 from pathlib import Path
 
+from tests.support.architecture.source_tree import python_files
+
 ROOT = Path(__file__).parents[2]
 
 
 def test_only_the_dispatcher_runs_handlers_and_no_interface_reads_the_store():
     def matching(pattern, *folders):
-        files = (file for folder in folders for file in (ROOT / folder).rglob("*.py"))
+        files = python_files(*folders)
         return sorted(str(x.relative_to(ROOT)) for x in files if re.search(pattern, x.read_text()))
 
     assert matching(r"\.handler\(", "hive/api", "hive/server", "hive/client", "cli") == [

@@ -5,6 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.architecture.source_tree import python_files
+
 HIVE = Path(__file__).parents[2] / "hive"
 PEER_CLASSES = {"hive.protocol.peer": "Peer", "hive.protocol.core": "Core"}
 
@@ -27,10 +29,15 @@ def reaches_into_the_peer(source):
 def test_the_package_never_touches_the_peer(package):
     found = [
         f"{path.relative_to(HIVE)}:{line}"
-        for path in sorted((HIVE / package).rglob("*.py"))
+        for path in python_files(HIVE / package)
         for line in reaches_into_the_peer(path.read_text())
     ]
     assert not found, "use a facade in hive/node/facades: " + ", ".join(found)
+
+
+def test_a_scan_of_a_renamed_package_fails():
+    with pytest.raises(AssertionError, match="has no Python files"):
+        test_the_package_never_touches_the_peer("former_api")
 
 
 WIRING = ("node/assembly/", "node/facades/", "node/node.py", "node/runtime/driver.py")
@@ -60,7 +67,7 @@ def uses_a_peer(source):
 def test_the_services_of_a_node_never_touch_the_peer():
     found = [
         f"{path.relative_to(HIVE)}:{line}"
-        for path in sorted((HIVE / "node").rglob("*.py"))
+        for path in python_files(HIVE / "node")
         if not str(path.relative_to(HIVE)).startswith(WIRING) and "peer" in path.read_text()
         for line in uses_a_peer(path.read_text())
     ]

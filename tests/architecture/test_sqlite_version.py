@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 
 from hive.node.concurrency.sqlite_file import SQLITE_VERSION_MIN
+from tests.support.architecture.source_tree import python_files
 
 SOURCE = Path(__file__).parents[2] / "hive"
 IS_SQL = re.compile(r"\b(SELECT|INSERT|UPDATE|DELETE|CREATE|ALTER|PRAGMA|WHERE|JOIN|ORDER BY)\b")
@@ -21,7 +22,7 @@ NEWER = re.compile(
 
 def test_no_statement_needs_a_later_version():
     assert SQLITE_VERSION_MIN == (3, 34)
-    texts = {path: path.read_text() for path in SOURCE.rglob("*.py")}
+    texts = {path: path.read_text() for path in python_files(SOURCE)}
     found = [
         (path.name, node.lineno, newer[0])
         for path, text in texts.items()

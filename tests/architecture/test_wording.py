@@ -11,6 +11,7 @@ import click
 
 from cli.main import main
 from hive.protocol.refusals import REASONS, Refusal, without_codes
+from tests.support.architecture.source_tree import python_files
 
 ROOT = Path(__file__).resolve().parents[2]
 INTERNAL = re.compile(r"(?i)\b(epochs?|ingress|hlc|watermarks?|at step (\d|\{))")
@@ -34,7 +35,7 @@ def texts(node: ast.AST) -> Iterator[str]:
 
 
 def trees(*folders: str) -> Iterator[ast.Module]:
-    for path in sorted(path for folder in folders for path in (ROOT / folder).rglob("*.py")):
+    for path in python_files(*folders):
         if INTERNAL.search(source := path.read_text(encoding="utf-8")):
             yield ast.parse(source)
 

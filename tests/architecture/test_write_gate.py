@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 
 import hive
+from tests.support.architecture.source_tree import python_files
 
 SUBMITS = re.compile(r"\b(?:Author|ReleaseWrite|Import)\(|\(call, \w+, Import\)")
 ASKS = re.compile(r"\b(?:require_admissible|require_open|may_import)\b")
@@ -22,7 +23,7 @@ def test_whatever_submits_a_write_passes_the_gate():
     sources = {
         path.relative_to(root).as_posix(): path.read_text("utf-8")
         for layer in ("api", "importers", "moving", "node", "server")
-        for path in (root / layer).rglob("*.py")
+        for path in python_files(root / layer)
     }
     around = {
         name for name, text in sources.items() if SUBMITS.search(text) and not ASKS.search(text)

@@ -28,6 +28,16 @@ class Source:
         return tuple(ast.walk(self.tree))
 
 
+def python_files(*folders):
+    """Fails for a folder without any, so that a scan cannot pass because its folder was renamed."""
+    paths = []
+    for folder in folders:
+        found = list((ROOT / folder).rglob("*.py"))
+        assert found, f"{folder} has no Python files"
+        paths += found
+    return sorted(paths)
+
+
 def sources(*folders):
-    paths = sorted(path for folder in folders for path in (ROOT / folder).rglob("*.py"))
+    paths = python_files(*folders)
     return [Source(path.relative_to(ROOT).as_posix(), path.read_text("utf-8")) for path in paths]

@@ -94,10 +94,13 @@ def test_a_long_partition_heals_by_announcing_to_the_down() -> None:
 
 
 def test_one_seed_gives_one_history_of_a_cell() -> None:
-    digests = []
-    for _ in range(2):
-        world = CellWorld(CellWorldConfig(member_count=16, loss_ppm=20_000), b"one")
-        world.kill(3)
+    def history(seed: bytes, victim: int) -> str:
+        world = CellWorld(CellWorldConfig(member_count=16, loss_ppm=20_000), seed)
+        world.kill(victim)
         world.run(20 * SECOND_US)
-        digests.append(world.engine.digest())
-    assert digests[0] == digests[1]
+        return world.engine.digest()
+
+    first = history(b"one", victim=3)
+    assert history(b"one", victim=3) == first
+    assert history(b"two", victim=3) != first
+    assert history(b"one", victim=4) != first
