@@ -128,12 +128,17 @@ def session_folder(tmp_path_factory):
 
 @pytest.fixture(autouse=True)
 def shared_templates(request, session_folder):
-    """The workers enrol each simulated federation once. A test that may patch hive stores none."""
+    """Each simulated federation is enrolled once for all workers, and all stages of `.ci/run`.
+
+    A test that may patch hive stores no template. If it tests the simulator, it gets none either,
+    because its planted defect may lie in the enrolment.
+    """
+    may_patch = "monkeypatch" in request.fixturenames
     tests_simulator = request.node.nodeid.startswith(
         ("tests/simulations/", "tests/cli/simulation/")
     )
-    folder = None if tests_simulator else session_folder
-    with shared_in(folder, is_read_only="monkeypatch" in request.fixturenames):
+    folder = Path(os.environ.get("TEST_TEMPLATES", session_folder))
+    with shared_in(None if may_patch and tests_simulator else folder, is_read_only=may_patch):
         yield
 
 

@@ -14,7 +14,7 @@ test the mark `remedy`. Wherever a `Code` is expected, a refusal's `Reason` will
 
 import json
 import shlex
-from contextlib import ExitStack
+from contextlib import ExitStack, chdir
 from unittest.mock import patch
 
 import pytest
@@ -195,10 +195,10 @@ def remedy_of(*codes, seed=0, **options):
     def decorate(scenario):
         @pytest.mark.integration
         @pytest.mark.remedy(*codes)
-        def test(tmp_path, monkeypatch):
-            monkeypatch.chdir(tmp_path)
+        def test(tmp_path):
             _cleared.clear()
-            run_world(seed, scenario, **options)
+            with chdir(tmp_path):  # with `monkeypatch`, the test would store no template
+                run_world(seed, scenario, **options)
             assert set(codes) <= set(_cleared)
 
         return test
