@@ -75,6 +75,7 @@ from hive.protocol.refusals import (
     Refusal,
 )
 from hive.protocol.state.namespace_scan import namespaces_under
+from hive.store.lmdb.decoded import DecodedEntries
 from hive.trust.capability import RECALL, any_covers_namespace, covers_namespace, default_prefix
 from hive.trust.records import AgentRecord
 from hive.trust.verification.chain import Chain
@@ -315,6 +316,7 @@ class Call:
         self._outbox = outbox
         self._stored_memories = MemoryReader(node)
         self._reader: OutboxReader | None = None
+        self._decoded = DecodedEntries()
         self.scope = _NO_SCOPE
         self.allows_blocked = False
         """Whether a dry run succeeds although the real call would need an approval or a contact."""
@@ -575,7 +577,9 @@ class Call:
 
     def _load(self, ids: Sequence[DeltaId], *, with_proof: bool) -> tuple[list[Held], int]:
         """The readable deltas among the first ids, and how many ids that covers."""
-        loaded = self.node.store.deltas(ids, BATCH_BYTES, with_proof=with_proof)
+        # A read shows each entry once, so keeping it would only cost time and memory.
+        decoded = None if self._read_only else self._decoded
+        loaded = self.node.store.deltas(ids, BATCH_BYTES, with_proof=with_proof, decoded=decoded)
         is_readable: dict[str, bool] = {}
         found = []
         for id, held in zip(ids, loaded, strict=False):
@@ -741,6 +745,14 @@ class Call:
         A restore keeps the expiries that the namespace accepted earlier.
         """
         drafts = await self.check(namespace, drafts, is_restore=is_restore)
+        return await self._write_or_queue(namespace, drafts)
+
+    async def write_checked(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:
+        """`write` for drafts that `check` has returned. The present policy decides on approval."""
+        self._allowed = None
+        return await self._write_or_queue(namespace, drafts)
+
+    async def _write_or_queue(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:
         if not (self.may_queue and drafts):
             return await self._write(namespace, drafts)
         self.require_key_on_node("sign this write")
@@ -790,11 +802,16 @@ class Call:
             raise
         return drafts
 
-    async def check_all(self, placed: Iterable[tuple[str, Draft]], **options: bool) -> None:
-        """`check` for drafts in several namespaces."""
+    async def check_all(
+        self, placed: Iterable[tuple[str, Draft]], **options: bool
+    ) -> list[tuple[str, Draft]]:
+        """`check` for drafts in several namespaces. The drafts to sign keep their order."""
+        placed = list(placed)
+        checked = {}
         for namespace, drafts in _by_namespace(placed).items():
-            await self.check(namespace, drafts, **options)
+            checked[namespace] = iter(await self.check(namespace, drafts, **options))
             await trio.lowlevel.checkpoint()
+        return [(namespace, next(checked[namespace])) for namespace, _ in placed]
 
     async def check_dry_run(self, placed: Iterable[tuple[str, Draft]], **options: bool) -> None:
         """Ends a dry run of these writes: raises what `write` would, and changes nothing."""

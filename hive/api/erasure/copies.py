@@ -69,7 +69,7 @@ def takes_forgets(call: Call, namespace: str) -> bool:
 
 
 async def write_forget(call: Call, namespace: str, draft: Draft) -> Sequence[DeltaId]:
-    """`Call.write`, but after an exit a forget in a project's shared namespace is queued.
+    """`Call.write_checked`, but after an exit a forget in a project's shared namespace is queued.
 
     No log accepts it, but reads and a move honour the outbox. A withdrawal is still refused,
     because its purpose is to reach the partners.
@@ -78,9 +78,9 @@ async def write_forget(call: Call, namespace: str, draft: Draft) -> Sequence[Del
     assert isinstance(draft.body, ForgetBody)
     waits_for_move = node.access.exit_refusal(namespace) and node.relocator.covers(namespace)
     if not waits_for_move or draft.body.reason.startswith(WITHDRAWN):
-        return await call.write(namespace, (draft,))
+        return await call.write_checked(namespace, (draft,))
     call.require_key_on_node("sign this write")
-    (queued,) = await node.outbox.add(call.chain, namespace, await call.check(namespace, (draft,)))
+    (queued,) = await node.outbox.add(call.chain, namespace, (draft,))
     call.queued[queued.id] = queued
     return (queued.id,)
 

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from hive.api.erasure import forgetting
+from hive.api.erasure.steps import matching
 from hive.errors import ConfigError
 from tests.api.erasure.erasure_world import EDITS, SECRET, scenario
 
@@ -48,7 +48,7 @@ def test_only_the_links_of_the_period_and_author_go(in_world, monkeypatch):
             with pytest.raises(ConfigError, match="cannot select links"):
                 await forget(**other, links=True)
 
-        monkeypatch.setattr(forgetting, "ITEM_COUNT_MAX", 2)
+        monkeypatch.setattr(matching, "ITEM_COUNT_MAX", 2)
         done = await forget(**period, links=True)
         assert (ids(done["targets"]), done["more"]) == (ids([first, second]), True)
         done = await forget(**period, links=True)

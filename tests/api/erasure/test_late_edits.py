@@ -2,7 +2,7 @@
 
 import pytest
 
-from hive.api.erasure import forgetting
+from hive.api.erasure.steps import checking
 from tests.api.erasure.erasure_world import FORGETS, SECRET, scenario
 from tests.support.node import offline
 
@@ -64,7 +64,7 @@ def test_what_survived_a_forget_without_the_mark_stays_and_can_be_updated(monkey
         id = await apart(world, one)
         await two.update(id=id, text="Somebody rests at one")
         with monkeypatch.context() as earlier_release:
-            earlier_release.setattr(forgetting, "ending", lambda draft: draft)
+            earlier_release.setattr(checking, "ending", lambda draft: draft)
             await one.forget(ids=[id])
         await come_to_rest(world)
         await one.update(id=id, text="Somebody rests at two")

@@ -83,7 +83,7 @@ def test_each_kind_of_forget_reaches_a_new_draft_on_another_node():
 
 
 def test_a_forget_without_authority_does_not_drop_a_draft(monkeypatch):
-    monkeypatch.setattr("hive.api.erasure.forgetting.require_droppable", lambda *_: None)
+    monkeypatch.setattr("hive.api.erasure.steps.related.require_droppable", lambda *_: None)
 
     @scenario
     async def _(world, one, two):

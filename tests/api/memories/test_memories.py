@@ -9,7 +9,7 @@ import trio
 
 from hive import ConfigError, DeltaTooLarge, NotFound, StateError, connect, initialise
 from hive.api.calls import pacing
-from hive.api.erasure import forgetting
+from hive.api.erasure.steps import matching
 from hive.api.memories import reading
 from hive.api.registry import operations
 from hive.node import clocks
@@ -162,7 +162,7 @@ def test_pages_neither_skip_nor_repeat_while_memories_change(hive, space):
 
 def test_forget_by_filter_has_a_dry_run_and_a_limit(hive, space, monkeypatch):
     monkeypatch.setattr("hive.api.erasure.filtering.SCAN_COUNT", 2)
-    monkeypatch.setattr(forgetting, "ITEM_COUNT_MAX", 3)
+    monkeypatch.setattr(matching, "ITEM_COUNT_MAX", 3)
     hive.remember_many([{"text": "Ann's address"}, {"text": "pump"}] * 4, namespace=space)
     preview = hive.forget_matching(prefix=space, contains="ANN", dry_run=True)
     assert hive.taxonomy(prefix=space)["total"] == 8

@@ -154,7 +154,7 @@ def test_a_forget_names_the_link_that_an_edit_retracted(laptop: Laptop, tmp_path
 def test_a_forget_by_filter_runs_until_nothing_matches_and_prints_the_first_few(
     laptop: Laptop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hive.api.erasure.forgetting.ITEM_COUNT_MAX", 12)
+    monkeypatch.setattr("hive.api.erasure.steps.matching.ITEM_COUNT_MAX", 12)
     with connect(laptop.home) as hive:
         for name in ("ann", "bo"):
             items = [{"text": f"Visit {number}", "indexed": False} for number in range(30)]

@@ -351,7 +351,7 @@ def test_a_refused_or_failed_forget_leaves_the_key(run, monkeypatch):
         async def fail(*_):
             raise StoreError("the disk failed", hint="replace it")
 
-        monkeypatch.setattr("hive.api.erasure.forgetting._write", fail)
+        monkeypatch.setattr("hive.api.erasure.steps.writing._write_forgets", fail)
         with pytest.raises(StoreError):
             await call("forget")
         assert await value(world, "acme-2", JOBS) == "job"

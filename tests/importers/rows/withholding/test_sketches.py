@@ -36,7 +36,7 @@ def earlier_release(*, has_items=True):
 
     with (
         patch.object(sketches, "sketch_of", sketch_of),
-        patch("hive.api.erasure.forgetting.record_passages", AsyncMock()),
+        patch("hive.api.erasure.steps.writing.record_passages", AsyncMock()),
     ):
         yield
 
