@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-VERSION: Final = "0.14.0"
+VERSION: Final = "0.15.0"
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 _M_ARENA_MAX: Final = -8
 _MFD_CLOEXEC: Final = 1

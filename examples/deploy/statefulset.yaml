@@ -66,7 +66,7 @@ spec:
       containers:
         - name: hive
           # Build it from the Containerfile, and push it to your registry.
-          image: registry.example.org/hive:0.14.0
+          image: registry.example.org/hive:0.15.0
           # Some storage drivers apply fsGroup at every mount, and hive refuses group-readable keys.
           command:
             - sh

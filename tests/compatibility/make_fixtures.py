@@ -3,8 +3,8 @@
 Usage: python -m tests.compatibility.make_fixtures COMMIT [PART...]
 
 The parts are files (the default), adapters, life_cycle, outbox, keys, hosts, tables, projects,
-team, standbys, pool, sources, in_place, hidden, erased, plain and packed. For the last release,
-the part files also replaces the snapshot in `interfaces/`.
+team, standbys, pool, sources, in_place, hidden, erased, plain, packed and marked. For the last
+release, the part files also replaces the snapshot in `interfaces/`.
 
 It needs a Postgres with pgvector on PATH, and a package index for the agent frameworks. The keys in
 the archives are made here and protect nothing.
@@ -33,6 +33,7 @@ from tests.compatibility import (
     in_place_states,
     key_states,
     life_cycle_states,
+    marked_states,
     outbox_states,
     packed_states,
     plain_states,
@@ -204,6 +205,7 @@ PARTS = {
     "erased": lambda commit, code: erased_states.store(),
     "plain": lambda commit, code: plain_states.store(),
     "packed": lambda commit, code: packed_states.store(),
+    "marked": lambda commit, code: marked_states.store(),
 }
 
 

@@ -38,6 +38,7 @@ RELEASE_0_10 = "fac83305"
 RELEASE_0_11 = "a7b40134"
 RELEASE_0_12 = "99734f41"
 RELEASE_0_13 = "ac375b3a3"
+RELEASE_0_14 = "644a0f9bd"
 RELEASES = {
     PROTOCOL_4: 4,
     PROTOCOL_6: 6,
@@ -52,6 +53,7 @@ RELEASES = {
     RELEASE_0_11: 14,
     RELEASE_0_12: 15,
     RELEASE_0_13: 15,
+    RELEASE_0_14: 15,
 }
 """The pinned commits, oldest first, with the newest wire protocol of each."""
 LAST_RELEASE = list(RELEASES)[-1]

@@ -56,7 +56,7 @@ def _fill_segments():
 
 def store():
     """Makes the files in the current folder, and returns what the tests compare."""
-    hive("init --home ann --listen 127.0.0.1:0 --upgraded")
+    hive("init --home ann --listen 127.0.0.1:0")
     for name, content in FILES.items():
         Path(name).parent.mkdir(exist_ok=True)
         Path(name).write_text(content)

@@ -17,12 +17,7 @@ DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram
 # A result has this key only while there is something to warn of. The schemas promise its type.
 WARNINGS = ".warnings"
 # Deliberate breaks. The changelog and the error name what replaces each.
-REMOVED_COMMANDS = (
-    "hive simulate kernel",
-    "hive simulate kernel dissemination",
-    "hive simulate kernel membership",
-)
-REMOVED_OPTIONS = {"hive simulate fleet": ("--apart", "--checkpoint", "--mode", "--workers")}
+REMOVED_OPTIONS = {}
 SLOW = [pytest.mark.slow]
 RELEASE = [pytest.mark.slow, pytest.mark.release]
 EXAMPLES = {
@@ -42,8 +37,6 @@ EXAMPLES = {
 def test_commands_accept_the_released_flags_and_require_no_new_ones():
     current = surface.commands()
     for name, old in promised("commands").items():
-        if name in REMOVED_COMMANDS:
-            continue
         new = current[name]
         for kind in ("switches", "options", "repeatable"):
             assert set(old[kind]) <= {*new[kind], *REMOVED_OPTIONS.get(name, ())}, name

@@ -6,13 +6,13 @@ import pytest
 
 from hive import NotFound, Unauthenticated, connect
 from hive.node.credentials.tokens import token_hash
-from tests.compatibility.installation import from_0_13
+from tests.compatibility.release import LAST_RELEASE
 from tests.compatibility.walkthrough import hive
 
 pytestmark = pytest.mark.slow
 
 
-@from_0_13
+@pytest.mark.parametrize("release", [LAST_RELEASE], indirect=True)
 def test_a_migrated_home_is_rolled_back_and_upgraded_again(release, tmp_path):
     def old(line):
         return release.hive(f"{line} --home {home}")

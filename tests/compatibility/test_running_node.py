@@ -7,7 +7,7 @@ import trio
 
 from cli.common import builds
 from hive import AsyncClient, StateError, connect
-from tests.compatibility.release import RELEASE_0_13
+from tests.compatibility.release import LAST_RELEASE
 from tests.support.cli.shell import Laptop
 
 pytestmark = pytest.mark.slow
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def old(build_of):
-    return build_of(RELEASE_0_13)
+    return build_of(LAST_RELEASE)
 
 
 @pytest.fixture

@@ -269,7 +269,7 @@ backup early.backup --home upgraded --backup-passphrase-fd
 """
 
 CLAIMS_AND_OUTBOX = """
-init --home tasks --org org --listen {a} --upgraded
+init --home tasks --org org --listen {a}
 up --home tasks --detach --http {b}
 fence:fence = claim task-17 --home tasks
 claim task-17 --renew {fence} --ttl 300 --home tasks
@@ -299,7 +299,7 @@ outbox discard {id} --home roamer
 
 # `host_states.py` covers `hive mcp install` and the hooks, which need a HOME of their own.
 CLAIM_LISTS = """
-init --home desk --org org --listen {a} --upgraded
+init --home desk --org org --listen {a}
 up --home desk --detach
 claim task-21 --home desk
 claim --list --home desk

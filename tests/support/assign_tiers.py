@@ -22,7 +22,7 @@ MAIN_SCENARIOS = (
     "test_page_runs[README]",
     "test_page_runs[two-organisations]",
     "test_example_runs_and_cleans_up[knowledge_graph]",
-    "test_home_opens_whole_and_keeps_its_identity[ac375b3a3-acme]",
+    "test_home_opens_whole_and_keeps_its_identity[644a0f9bd-acme]",
     "test_recall_merges_filters_and_stores_nothing",
     "test_what_was_acknowledged_is_there_after_kill_9",
     "test_generated_pages_are_current",

@@ -24,6 +24,7 @@ RELEASE_CASES = {
         "fac83305",
         "a7b40134",
         "99734f41",
+        "ac375b3a3",
     ],
     "test_a_lookup_finds_the_true_k_nearest_within_its_latency_bound": ["0-", "5-"],
     "test_a_mutant_is_caught": [
@@ -66,6 +67,7 @@ RELEASE_CASES = {
         "fac83305",
         "a7b40134",
         "99734f41",
+        "ac375b3a3",
     ],
     "test_similar_meanings_are_close": ["multilingual"],
     "test_sybils_around_a_key_block_under_one_percent_of_reads": ["150-"],
@@ -80,6 +82,7 @@ RELEASE_CASES = {
         "fac83305",
         "a7b40134",
         "99734f41",
+        "ac375b3a3",
     ],
     "test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock": ["60"],
 }
