@@ -3,8 +3,12 @@
 A node stores and replicates a long list of items in several steps. Each item of such a list names
 a marker that is written after the last one, and readers skip items whose marker is absent.
 
-The SDK's wrappers for encryption and compaction are safe only with sessions that have three private
-hooks: the history window, a pop with validation, and a snapshot for compaction.
+The SDK's wrappers for encryption and compaction are safe only with sessions that have its private
+hooks: the history window, a pop with validation, and those for compaction. Without the latter, a
+compaction clears the session before it adds the summary. There are two ways to prevent that:
+
+- `_compaction_scope` makes every compaction use a snapshot, also through an `EncryptedSession`.
+- A subclass that transforms items has no snapshot. It gets `_atomic_replace_items` instead.
 """
 
 from __future__ import annotations
@@ -13,10 +17,15 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import dropwhile, islice, takewhile
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from agents import SessionSettings, TResponseInputItem
-from agents.memory.session import SessionABC, await_session_mutation
+from agents.memory.session import (
+    SessionABC,
+    _compaction_tail,
+    _CompactionSnapshot,
+    await_session_mutation,
+)
 from agents.memory.session_settings import coerce_session_settings, resolve_session_limit
 from anyio import to_thread
 
@@ -26,14 +35,15 @@ from hive.client.client import PAGE_COUNT, Client
 from hive.errors import Conflict, NotYetDurable
 from hive.node.clocks import entropy
 
-if TYPE_CHECKING:
-    from agents.memory.session import _CompactionSnapshot
-
 _Stored = tuple[Memory, TResponseInputItem]
 
 UNMARKED_COUNT_MAX: Final = 16
 UNMARKED_CHARACTERS_MAX: Final = 64 * 1_024
 """A list within both limits is signed and stored in one step."""
+_BRANCH: Final = ("main",)
+_TAIL_ID: Final = 1
+"""The SDK compares the ids of last items to tell a session's branches apart. This one has a single
+branch, and `_replace` checks the stored items itself, so a constant is enough."""
 
 
 class HiveSession(SessionABC):
@@ -61,6 +71,8 @@ class HiveSession(SessionABC):
         limit = resolve_session_limit(limit, self.session_settings)
         if window := self._take_history_window():
             window.limit = limit  # the runner then drops a tool's output whose call is cut off
+        if tail := _compaction_tail.get():
+            tail.row_id = _TAIL_ID
         count = None if limit is None or limit < 0 else limit
         return [item for _, item in await to_thread.run_sync(self._latest, count)]
 
@@ -86,6 +98,25 @@ class HiveSession(SessionABC):
     async def clear_session(self) -> None:
         await await_session_mutation(to_thread.run_sync(self._items.forget_all, self._prefix))
 
+    @property
+    def _compaction_scope(self) -> tuple[str] | None:
+        return None if self._transforms_items() else _BRANCH
+
+    def _transforms_items(self) -> bool:
+        """Whether this is a subclass that changes items, which a snapshot would bypass."""
+        methods = type(self).get_items, type(self).add_items
+        return methods != (HiveSession.get_items, HiveSession.add_items)
+
+    async def _atomic_replace_items(self, items: list[TResponseInputItem]) -> bool:
+        """Adds the items through the subclass, and then erases those that were there before."""
+        stored = await to_thread.run_sync(self._latest, None)
+        keys = [memory["key"] for memory, _ in stored]
+        erased = await to_thread.run_sync(self._items.forgettable_ids, keys)
+        with suppress(NotYetDurable):  # the forget follows in the same log, and waits for both
+            await self.add_items(items)
+        await to_thread.run_sync(self._items.forget_ids, erased)
+        return True
+
     async def _get_compaction_snapshot(
         self, limit: int, *, prune_prefix: Callable[[TResponseInputItem], bool] | None = None
     ) -> _CompactionSnapshot | None:
@@ -93,11 +124,8 @@ class HiveSession(SessionABC):
 
         That function also erases the oldest items for as long as `prune_prefix` accepts them.
         """
-        from agents.memory.session import _CompactionSnapshot
-
-        methods = type(self).get_items, type(self).add_items
-        if methods != (HiveSession.get_items, HiveSession.add_items):
-            return None  # a snapshot would bypass what the subclass does to items
+        if self._transforms_items():
+            return None
         found = await to_thread.run_sync(self._latest, limit + 1)
         latest = found[max(0, len(found) - limit) :]
 
@@ -109,7 +137,8 @@ class HiveSession(SessionABC):
             replacing = to_thread.run_sync(self._replace, replaced, texts, prune_prefix)
             return bool(await await_session_mutation(replacing))
 
-        return _CompactionSnapshot([x for _, x in latest], len(found) <= limit, replace_suffix)
+        items = [item for _, item in latest]
+        return _CompactionSnapshot(items, len(found) <= limit, replace_suffix, tail_id=_TAIL_ID)
 
     def _replace(
         self,

@@ -120,6 +120,10 @@ def test_an_adapter_keeps_its_contract(python, home, name, tmp_path):
     run(python, Path(__file__).with_name("checks") / f"{name}_checks.py", home, cwd=tmp_path)
 
 
+def test_a_compaction_keeps_the_conversation_wherever_it_stops(python, home, tmp_path):
+    run(python, Path(__file__).with_name("checks") / "compaction_checks.py", home, cwd=tmp_path)
+
+
 @pytest.fixture(scope="module")
 def pool(tmp_path_factory, pytestconfig):
     require(pytestconfig, "haproxy")
