@@ -50,6 +50,13 @@ def require_clear(operation: Operation, arguments: Mapping[str, Any]) -> None:
                 raise ConfigError(f"item {position}: {error}", hint=error.hint) from None
 
 
+def is_null_refused(operation: Operation, argument: str) -> bool:
+    """Whether the operation refuses null for this argument, even if its type allows it."""
+    if argument == "scope_id" and (operation.selects or operation.confines_ids):
+        return True
+    return operation.name == "forget_matching" and argument in _ERASING_FILTERS
+
+
 def require_clear_times(operation: Operation, arguments: Mapping[str, Any]) -> None:
     """Explains Unix seconds in a float or a text, which would fail without the likely cause."""
     for name in _FILTER_TIMES if operation.selects else ():

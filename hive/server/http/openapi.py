@@ -10,6 +10,7 @@ from hive.api.registry import operations
 from hive.server.http.changes import StreamQuery
 from hive.server.http.direct import STREAM_PATH
 from hive.server.http.idempotency import KEY_PATTERN
+from hive.server.http.openapi_schemas import request_schema, with_hints
 from hive.server.http.openapi_tags import tag_of
 from hive.server.http.problems import JSON, PROBLEM_JSON
 
@@ -52,8 +53,9 @@ class _Problem(TypedDict):
 def document() -> dict[str, Any]:
     """Describes every operation that an agent may call, the change stream and monitoring."""
     paths = {f"/v1/{name}": {"post": _post(op)} for name, op in operations().items() if op.agents}
-    fields = operations()["changes"].request_schema["properties"]
-    fields = fields | {"where": _TEXT | {"description": "A filter on metadata, as JSON."}}
+    arguments = operations()["changes"].request_schema["properties"]
+    fields = {name: with_hints(field) for name, field in arguments.items()}
+    fields["where"] = _TEXT | {"description": "A filter on metadata, as JSON."}
     query = [{"name": n, "in": "query", "schema": fields[n]} for n in StreamQuery.model_fields]
     resume = {"name": "Last-Event-ID", "in": "header", "schema": fields["cursor"]}
     about = "Follow `changes` as server-sent events: change, checkpoint and error."
@@ -76,7 +78,7 @@ def document() -> dict[str, Any]:
         "paths": paths,
         "components": {
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
-            "schemas": {"Problem": compile_type(_Problem).schema},
+            "schemas": {"Problem": with_hints(compile_type(_Problem).schema)},
             "responses": {
                 f"Error{code}": {"description": text, "content": problem}
                 for code, text in ERRORS.items()
@@ -86,7 +88,8 @@ def document() -> dict[str, Any]:
 
 
 def _post(operation: Operation) -> dict[str, Any]:
-    topic, schema = tag_of(operation.name), operation.request_schema
+    topic = tag_of(operation.name)
+    schema = request_schema(operation)
     return _route(operation.name, operation.description, topic, operation.result_schema) | {
         "parameters": [] if operation.read_only else [_IDEMPOTENCY_KEY],
         "requestBody": {
@@ -97,7 +100,7 @@ def _post(operation: Operation) -> dict[str, Any]:
 
 
 def _route(name: str, about: str, tag: str, result: Schema, media: str = JSON) -> dict[str, Any]:
-    success = {"description": "Success.", "content": {media: {"schema": result}}}
+    success = {"description": "Success.", "content": {media: {"schema": with_hints(result)}}}
     errors = {code: {"$ref": f"#/components/responses/Error{code}"} for code in ERRORS}
     return {
         "operationId": name,
