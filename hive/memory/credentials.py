@@ -99,8 +99,11 @@ _LABEL: Final = (
 )
 """What stands beside a token in a real file. The 40 characters are the secret of an AWS key."""
 _LABEL_DISTANCE: Final = 100
-_NAME_PART: Final = rb"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+"
+_NAME_PART: Final = rb"[A-Z]?[a-z]{2,}|[A-Z]{15,}"
 _UNPRONOUNCEABLE: Final = rb"(?i)[^aeiouy]{5}|[jvz][^aeiouy]|q[^u]"
+_RARE_LETTERS: Final = b"jkqvwxyz"
+_RARE_SHARE_MAX: Final = 1 / 8
+"""They are 8% of English text, and 31% of random letters."""
 _ORDINARY_SHARE: Final = 0.75
 """The share of its characters that a name has in words, or a DNA sequence in the four bases."""
 _PLACEHOLDER_LENGTH: Final = 20
@@ -236,20 +239,23 @@ def _is_placeholder(end: bytes) -> bool:
 
 def _is_sequence(text: bytes) -> bool:
     """Whether it is DNA or RNA. A primer may have a few letters that stand for several bases."""
-    return sum(map(text.count, b"ACGTU")) >= _ORDINARY_SHARE * len(text)
+    return _count(b"acgtu", text) >= _ORDINARY_SHARE * len(text)
 
 
 def _is_name(text: bytes) -> bool:
     """Whether it reads as joined words, such as `readHighVoltageSupply` or `PACIFICWAREHOUSE`."""
-    parts = re.findall(_NAME_PART, text)
-    words = [part for part in parts if _is_pronounceable(part)]
-    return sum(map(len, words)) >= _ORDINARY_SHARE * sum(map(len, parts))
+    words = filter(_is_pronounceable, re.findall(_NAME_PART, text))
+    has_words = sum(map(len, words)) >= _ORDINARY_SHARE * len(text)
+    return has_words and _count(_RARE_LETTERS, text) <= _RARE_SHARE_MAX * len(text)
 
 
-def _is_pronounceable(part: bytes) -> bool:
-    vowel_count = sum(map(part.lower().count, b"aeiouy"))
-    has_vowels = 5 * vowel_count >= len(part) >= 3
-    return has_vowels and not re.search(_UNPRONOUNCEABLE, part)
+def _is_pronounceable(word: bytes) -> bool:
+    has_vowels = 5 * _count(b"aeiouy", word) >= len(word) >= 3
+    return has_vowels and not re.search(_UNPRONOUNCEABLE, word)
+
+
+def _count(letters: bytes, text: bytes) -> int:
+    return sum(map(text.lower().count, letters))
 
 
 def _has_label(match: re.Match[bytes]) -> bool:
