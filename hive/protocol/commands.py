@@ -182,6 +182,8 @@ class Hit:
     copies: tuple[Held, ...] = ()
     """Other memories that state the same fact, up to `DUPLICATE_COUNT_MAX`."""
     copy_count: int = 0
+    place: int = 0
+    """Its position in the order from which pages are cut. See `ranking.cut`."""
 
 
 @dataclass(frozen=True, slots=True)

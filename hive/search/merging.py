@@ -29,24 +29,18 @@ def depth_for(count: int) -> int:
     return max(DEPTH_MIN, DEPTH_FACTOR * count)
 
 
-def merge(
-    empty: SearchIndex, lists: Sequence[Sequence[Entry]], query: Query, offset: int = 0
-) -> list[Candidate]:
+def merge(empty: SearchIndex, lists: Sequence[Sequence[Entry]], query: Query) -> list[Candidate]:
     """The hits of `merged_page`."""
-    return merged_page(empty, lists, query, offset).hits
+    return merged_page(empty, lists, query).hits
 
 
 def merged_page(
     empty: SearchIndex,
     lists: Sequence[Sequence[Entry]],
     query: Query,
-    offset: int,
     reranker: Reranker | None = None,
 ) -> Page:
-    """The best of all lists, without entries that are irrelevant or fail the query's filter.
-
-    It leaves out the hits that a query for `offset` hits returns.
-    """
+    """The best of all lists, without entries that are irrelevant or fail the query's filter."""
     entries = {entry.delta_id: entry for each in lists for entry in each}
     ordered = sorted(entries.values(), key=lambda entry: (entry.attributes.hlc, entry.delta_id))
     empty.feed(replace(entry, row_id=row) for row, entry in enumerate(ordered, 1))
@@ -58,13 +52,8 @@ def merged_page(
         return _voted(found, lists), False
 
     query = replace(query, namespaces=namespaces, is_exact=True)
-
-    def page(count: int) -> Page:
-        return build_page(ask, replace(query, count=count), lambda id: entries[id].text, reranker)
-
-    seen = {hit.delta_id for hit in page(offset).hits} if offset else set()
-    hits, rivals, _ = page(query.count)
-    return Page([x for x in hits if x.delta_id not in seen][: query.count - offset], rivals, False)
+    page = build_page(ask, query, lambda id: entries[id].text, reranker)
+    return page._replace(is_exact=False)
 
 
 def _voted(found: Sequence[Candidate], lists: Sequence[Sequence[Entry]]) -> list[Candidate]:

@@ -28,7 +28,4 @@ def test_a_merge_keeps_the_hits_that_a_holder_crowds_out(store):
     store.add(*(f"Vendor {n} handled the quarterly audit" for n in range(20)), org=b"evil")
     query = Query(QUESTION, (), 10, folds=True, now_ms=NOW_MS)
     lists = [store.entries[-20:], store.entries[-22:-20]]
-    assert (
-        merged_page(SearchIndex(None, EMBEDDER), lists, query, offset=0).rivals[0].delta_id
-        == ids[0]
-    )
+    assert merged_page(SearchIndex(None, EMBEDDER), lists, query).rivals[0].delta_id == ids[0]

@@ -6,13 +6,15 @@ than the current memory does. Messages still precede memories on other subjects.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
 import trio
 
-from hive.api.memories.selection import Rank, Remote, next_page
+from hive.api.memories.selection import Rank, Remote
 from hive.memory.conversations import MESSAGE_KIND
+from hive.memory.queries.ranking import cut
 from hive.node.presentation.views import content_in
 from hive.protocol.commands import Hit, Recall, Recalled
 from hive.search.ranking import relevance
@@ -23,20 +25,25 @@ SCORE_PERCENT: Final = 40
 """The share of the best score that a weak hit needs. Unlike the cosine, it reflects meaning."""
 
 
-async def knowledge_first(
-    rank: Rank, asked: Recall, start: int = 0
-) -> tuple[Recalled, Remote | None]:
-    """The hits from `start` up to `asked.count`."""
+async def knowledge_first(rank: Rank, asked: Recall) -> tuple[Recalled, Remote | None]:
+    """Puts the memories on the subject in front of the first message.
+
+    What precedes that message stays, because a shorter page would have had no message to pass.
+    """
     answer, remote = await rank(asked)
-    if any(map(_is_message, answer.hits)):
-        first = await _on_subject(rank, asked)
-        ids = {held.delta.id for hit in first for held in (hit.held, *hit.copies)}
-        rest = [x for x in answer.hits if ids.isdisjoint(y.delta.id for y in (x.held, *x.copies))]
-        answer = replace(answer, hits=(*first, *rest)[: asked.count])
-    if start:
-        earlier, _ = await knowledge_first(rank, replace(asked, count=start))
-        answer = next_page(answer, earlier, asked.count - start)
-    return answer, remote
+    if not (messages := [hit.place for hit in answer.hits if _is_message(hit)]):
+        return answer, remote
+    leading = [hit for hit in answer.hits if hit.place < min(messages)]
+    hits = _joined(_joined(leading, await _on_subject(rank, asked)), answer.hits)
+    return replace(answer, hits=cut(hits, 0, asked.count)), remote
+
+
+def _joined(first: Sequence[Hit], later: Sequence[Hit]) -> list[Hit]:
+    """The first hits, and then those later ones that state something else."""
+    ids = {held.delta.id for hit in first for held in (hit.held, *hit.copies)}
+    start = max((hit.place + 1 for hit in first), default=0)
+    new = (x for x in later if ids.isdisjoint(held.delta.id for held in (x.held, *x.copies)))
+    return [*first, *(replace(hit, place=start + hit.place) for hit in new)]
 
 
 async def _on_subject(rank: Rank, asked: Recall) -> list[Hit]:

@@ -16,6 +16,7 @@ from hive.api.graph.evidence import add_evidence
 from hive.api.graph.recalled_links import LinkRequest
 from hive.api.memories.batch_reader import read_loaded
 from hive.lazy_dataclass import dataclass
+from hive.memory.queries.ranking import cut
 from hive.protocol.commands import Hit, Recall, Recalled
 
 DEPTH_MAX: Final = 1_000
@@ -26,13 +27,6 @@ WEAK_RUN_COUNT: Final = 20
 Remote = tuple[ReachReport, float]
 """The report and the timeout of a federation-wide recall."""
 Rank = Callable[[Recall], Awaitable[tuple[Recalled, Remote | None]]]
-
-
-def next_page(answer: Recalled, earlier: Recalled, count: int) -> Recalled:
-    """The hits that `earlier` lacks. It ends with its ended memories, so it may be no prefix."""
-    seen = {hit.held.delta.id for hit in earlier.hits}
-    unseen = tuple(hit for hit in answer.hits if hit.held.delta.id not in seen)
-    return replace(answer, hits=unseen[:count])
 
 
 @dataclass(slots=True)
@@ -53,15 +47,8 @@ class Selection:
         """Whether it can leave out any hit."""
         return self.strong_only or self.exclude_disputed
 
-    async def page(self, rank: Rank, asked: Recall, offset: int) -> tuple[Recalled, Remote | None]:
-        """The wanted hits from `offset` up to `asked.count`."""
-        answer, remote = await self._first(rank, asked)
-        if offset:
-            earlier, _ = await self._first(rank, replace(asked, count=offset))
-            answer = next_page(answer, earlier, asked.count - offset)
-        return answer, remote
-
-    async def _first(self, rank: Rank, asked: Recall) -> tuple[Recalled, Remote | None]:
+    async def first(self, rank: Rank, asked: Recall) -> tuple[Recalled, Remote | None]:
+        """The first `asked.count` of the wanted hits."""
         depth = asked.count
         while True:
             answer, remote = await rank(replace(asked, count=depth))
@@ -72,7 +59,7 @@ class Selection:
             hits = await self._wanted(answer.hits, answer, asked, remote)
             if is_last or len(hits) >= asked.count:
                 rivals = await self._wanted(answer.rivals, answer, asked, remote)
-                return replace(answer, hits=hits[: asked.count], rivals=rivals), remote
+                return replace(answer, hits=cut(hits, 0, asked.count), rivals=rivals), remote
             depth = min(DEPTH_MAX, max(4 * depth, 2 * WEAK_RUN_COUNT))
 
     async def _wanted(

@@ -34,7 +34,7 @@ def _retargeted(entry: Entry, edits: Sequence[Version]) -> Entry:
 
 
 async def recall_everywhere(
-    call: Call, command: Recall, timeout_s: float, offset: int
+    call: Call, command: Recall, timeout_s: float
 ) -> tuple[Recalled, ReachReport]:
     text, filter, is_keyword = command.text, command.filter, command.is_keyword
     question = WhereQuestion.of(
@@ -59,7 +59,7 @@ async def recall_everywhere(
     query, lists, warning = await call.memories.with_vectors(query, lists, held)
     reranker = call.node.indexer.reranker_for(replace(query, is_exact=command.is_exact))
     page = await trio.to_thread.run_sync(
-        lambda: merged_page(call.node.empty_index(), lists, query, offset, reranker)
+        lambda: merged_page(call.node.empty_index(), lists, query, reranker)
     )
     hits, rivals = (select_hits(each, held, len(each)) for each in (page.hits, page.rivals))
     names = {*gathering.local_namespaces, *(each.delta.header.namespace for each in held.values())}

@@ -5,8 +5,9 @@ Every number is an integer, so the same input gives the same order on every mach
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import lru_cache
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
@@ -93,6 +94,8 @@ class Candidate(NamedTuple):
     is_undistorted: bool = False
     """A shortlist found that the organisations which fill its page have not made the query's
     words much more common. Without them, the other candidates would keep about their order."""
+    place: int = 0
+    """For a hit on a page: its position in the order from which pages are `cut`."""
 
     @property
     def ids(self) -> list[bytes]:
@@ -110,6 +113,21 @@ class Page(NamedTuple):
     """If one or two organisations fill the page: the others' best hits, on the page or not."""
     is_exact: bool
     """Whether every node would give the same answer."""
+
+
+class Placed(Protocol):
+    @property
+    def place(self) -> int: ...
+
+
+def cut[Hit: Placed](hits: Sequence[Hit], start: int, stop: int) -> tuple[Hit, ...]:
+    """The hits from the `start`-th to before the `stop`-th by their places, in the given order.
+
+    The places do not depend on the length of an answer, so pages neither overlap nor lose a hit.
+    The order within an answer does: it shows its ended memories last, for example.
+    """
+    by_place = sorted(range(len(hits)), key=lambda at: hits[at].place)
+    return tuple(hits[at] for at in sorted(by_place[start:stop]))
 
 
 @lru_cache(maxsize=1_024)

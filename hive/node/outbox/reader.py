@@ -14,7 +14,7 @@ from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, key_digest, validity_at
 from hive.memory.queries.filters import RecallFilter
-from hive.memory.queries.ranking import Candidate
+from hive.memory.queries.ranking import Candidate, cut
 from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.split_items import Item, item_of
 from hive.node.facades.all import Facades
@@ -191,25 +191,27 @@ class OutboxReader(MemoryReader):
                 found.append(key.partition(delimiter)[0] + delimiter)
         return sorted(set(found), key=key_order)[:count]
 
-    async def recall(self, rank: Rank[T], asked: Recall, offset: int = 0) -> tuple[Recalled, T]:
+    async def recall(self, rank: Rank[T], asked: Recall) -> tuple[Recalled, T]:
         """Ranks the queued memories among the stored hits, which keep their order and scores."""
         hidden, queued = await self._changes(asked.prefix, asked.filter)
         depth = min(RANKED_COUNT_MAX, asked.count + len(hidden))
-        stored, more = await rank(replace(asked, count=depth), 0)
+        stored, more = await rank(replace(asked, count=depth))
         hidden |= self._sent(queued)
-        rest = [hit for each in stored.hits if (hit := _without(each, hidden))][: asked.count]
+        shown = [hit for each in stored.hits if (hit := _without(each, hidden))]
+        rest = list(cut(shown, 0, asked.count))
         own = {bytes(each.delta.id): each for each in queued} if asked.text.strip() else {}
         merged, candidates = list[Hit](), [*own.values(), *(each.held for each in rest)]
         for each in await self._ranked(asked, candidates) if own else ():
             if held := own.get(each.delta_id):
                 score = max(each.score, rest[0].score) if rest else each.score
                 score = min(score, merged[-1].score) if merged else score
-                merged.append(Hit(held, score, each.is_strong, (), 0))
+                place = min((hit.place for hit in rest), default=depth)
+                merged.append(Hit(held, score, each.is_strong, place=place))
             else:
                 merged.append(rest.pop(0))
         hits, is_exact = (*merged, *rest), stored.is_exact and not (own or hidden)
         rivals = tuple(hit for each in stored.rivals if (hit := _without(each, hidden)))
-        page = hits[offset : asked.count]
+        page = cut(hits, 0, asked.count)
         return replace(stored, hits=page, is_exact=is_exact, rivals=rivals), more
 
     async def _ranked(self, asked: Recall, memories: Sequence[Held]) -> list[Candidate]:
@@ -292,4 +294,4 @@ def _without(hit: Hit, hidden: set[bytes]) -> Hit | None:
     """If the hit itself is hidden, one of its duplicates takes its place."""
     kept = [each for each in (hit.held, *hit.copies) if each.delta.id not in hidden]
     count = hit.copy_count + len(kept) - len(hit.copies) - 1
-    return Hit(kept[0], hit.score, hit.is_strong, tuple(kept[1:]), count) if kept else None
+    return replace(hit, held=kept[0], copies=tuple(kept[1:]), copy_count=count) if kept else None

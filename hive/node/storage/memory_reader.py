@@ -40,7 +40,7 @@ Window = tuple[int, Position | None, int]
 """A count, the position to start below, and an offset."""
 Select = Callable[[int, Position | None, int], Awaitable[list[DeltaId]]]
 """Lists stored memories, given a `Window`."""
-Rank = Callable[[Recall, int], Awaitable[tuple[Recalled, T]]]
+Rank = Callable[[Recall], Awaitable[tuple[Recalled, T]]]
 """Ranks stored memories from an offset on."""
 
 
@@ -120,8 +120,8 @@ class MemoryReader:
         indexer = self._node.indexer
         return await indexer.key_prefixes(namespace, wanted, delimiter, start_after, count)
 
-    async def recall(self, rank: Rank[T], asked: Recall, offset: int = 0) -> tuple[Recalled, T]:
-        return await rank(asked, offset)
+    async def recall(self, rank: Rank[T], asked: Recall) -> tuple[Recalled, T]:
+        return await rank(asked)
 
     async def passing(self, page: Iterable[Held], wanted: RecallFilter) -> list[DeltaId]:
         """Applies a filter to deltas of this organisation that are in no index."""

@@ -42,7 +42,8 @@ def separate_echoes(
 ) -> tuple[Candidates, list[Candidates]]:
     """The candidates of the organisations that do not echo the query, and those of each that does.
 
-    Only the best `depth` are tested. Honest texts often contain all of a keyword query.
+    Only the best `depth` are tested, and count as a flood. Honest texts often contain all of a
+    keyword query.
     """
     text, floods = text[:READ_CHARACTERS_MAX], list[Candidates]()
     if not (is_question(text) or len(text.split()) >= LONG_QUERY_WORDS):
@@ -52,8 +53,8 @@ def separate_echoes(
         echoing = _echoing(asked, found[:depth])
         if not echoing or not (orgs := orgs - echoing):
             break
-        in_order = dict.fromkeys(each.org for each in found if each.org in echoing)
-        floods += [[each for each in found if each.org == org] for org in in_order]
+        in_order = dict.fromkeys(each.org for each in found[:depth] if each.org in echoing)
+        floods += [[each for each in found[:depth] if each.org == org] for org in in_order]
         found = find(orgs)
     return found, floods
 
@@ -68,7 +69,7 @@ def in_turns(rest: Candidates, floods: list[Candidates]) -> Iterable[Candidate]:
         turns = zip_longest(relevant[::2], *floods, relevant[1::2])
     else:
         turns = zip_longest(*floods, rest[:CROWDED_OUT_COUNT])
-    return chain(filter(None, chain(*turns)), rest)
+    return filter(None, chain(*turns))
 
 
 def crowd_of(page: Sequence[Candidate]) -> set[bytes]:

@@ -1,5 +1,7 @@
 """Recall on whole nodes: flooding, updates and erasure."""
 
+from itertools import product
+
 import trio
 from click.testing import CliRunner
 
@@ -68,6 +70,36 @@ def test_a_flood_from_another_organisation_does_not_bury_the_answer(tmp_path):
         assert [hit["id"] for hit in acme.recall(query, **disputed)["crowded_out"]] == strong[1:]
         printed = CliRunner().invoke(main, ["recall", query, "--home", str(one)]).stdout
         assert notes[0] in printed.partition("Also from other organisations:")[2]
+
+
+def test_the_pages_of_two_organisations_memories_show_each_hit_once(in_world):
+    states = "leaks", "is loud", "was replaced in May", "needs a new seal before winter"
+    states += ("was checked by the night shift",)
+    places = "the north hall", "the yard", "the old boiler house"
+    things = product(("pump", "valve", "boiler", "filter"), states, places)
+    items = [{"text": f"The {part} in {place} {state}"} for part, state, place in things]
+    for item in items[::7]:
+        item["valid_until_ms"] = 1_600_000_000_000
+
+    @in_world
+    async def scenario(world):
+        ours = [item for number, item in enumerate(items) if number % 5]
+        await world.call("acme-1", "remember_many", namespace="commons", items=ours)
+        await world.call("bell-1", "remember_many", namespace="commons", items=items[::5])
+        await world.advance(10)
+
+        async def ids(operation, **arguments):
+            found = await world.call("acme-1", operation, prefix="commons", **arguments)
+            return [hit["id"] for hit in found["hits"]]
+
+        calls = ("recall", {"exact": True}), ("search", {}), ("recall", {"strong_only": True})
+        for (operation, more), (text, size) in product(calls, [("hall", 3), ("pump", 5)]):
+            whole = await ids(operation, text=text, count=60, **more)
+            assert len(whole) >= 15
+            paged = []
+            for offset in range(0, len(whole), size):
+                paged += await ids(operation, text=text, count=size, offset=offset, **more)
+            assert sorted(paged) == sorted(whole)
 
 
 def test_titles_are_found_and_an_update_hides_the_old_version(tmp_path):
