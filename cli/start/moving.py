@@ -25,9 +25,9 @@ from hive.moving.transfer import transfer
 from hive.node.config import NodeConfig
 from hive.node.home import first_settings, initialise
 from hive.node.issuer.enrolment import read_node_invite
+from hive.node.namespace_aliases import alias_notice
 from hive.node.orgs.joining import require_usable_invite
 from hive.node.ownership import require_owner
-from hive.node.projects.aliases import alias_notice
 from hive.trust.capability import ALL_ACTIONS, covers_namespace
 
 from ..common.detached import delaying_starts, stop_node

@@ -27,12 +27,12 @@ from typing import Annotated, Any, Final, cast
 
 import trio
 
+from hive.api import outbox
 from hive.api.calls.admission import require_repeatable
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durability, Id, Timeout
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.operation import Cost, Operation, operation
-from hive.api.calls.queueing import QUEUED_WARNING
 from hive.api.calls.results import Receipts, WrittenIds
 from hive.api.calls.schema import Range
 from hive.errors import NotYetDurable
@@ -80,10 +80,11 @@ async def conclude_write(call: Call, operation: Operation, result: View) -> View
     if call.unconfirmed:
         stored = await paced_map(call.require_stored, dict.fromkeys(call.stored))
         raise _not_yet_durable(call, stored, call.unconfirmed)
-    outbox = call.node.outbox.entries
-    if call.queued or (outbox and any(id in outbox for id in acknowledged_ids(result))):
+    queued = outbox.queued_writes(call.node)
+    if call.queued or (queued and any(id in queued for id in acknowledged_ids(result))):
         await await_durable(call, call.stored)
-        return {**result, "queued": True, "warnings": [QUEUED_WARNING, *result.get("warnings", ())]}
+        warnings = [outbox.QUEUED_WARNING, *result.get("warnings", ())]
+        return {**result, "queued": True, "warnings": warnings}
     prepared = call.caller.preparation.deltas if call.caller.preparation else {}
     if operation.is_write and not (call.stored or prepared):
         await require_still_allowed(call, operation, result)

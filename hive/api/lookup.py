@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hive.api import outbox, projects
 from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import Call
 from hive.api.calls.content import checked_key
@@ -11,7 +12,6 @@ from hive.api.calls.filters import orgs_named
 from hive.api.calls.mistakes import namespace_warnings
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.coordination.ordered_keys import ordered_versions
-from hive.api.relocated import find_relocated, follow_key, has_current_value
 from hive.errors import ConfigError, Conflict, NotFound
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
@@ -24,7 +24,7 @@ from hive.wire.ids import DeltaId
 async def life_of(call: Call, held: Held, *, whole: bool = False) -> Life:
     """The memory that a delta is a version of; with `whole`, with all its versions."""
     if not held.delta.receipt and held.delta.id not in call.memories.writes:  # sent meanwhile
-        held = call.node.outbox.sent_as(held.delta.id) or held
+        held = outbox.sent_as(call.node, held.delta.id) or held
     return await call.memories.life_of(held, whole=whole)
 
 
@@ -58,7 +58,9 @@ async def current_by_key(
     found = []
     for key, life in zip(keys, await lives_by_key(call, namespace, keys, org), strict=True):
         held = current_in(call, life)
-        found.append(await follow_key(call, namespace, key, held) if is_own_and_readable else held)
+        found.append(
+            await projects.follow_key(call, namespace, key, held) if is_own_and_readable else held
+        )
     return found
 
 
@@ -67,7 +69,7 @@ async def find_memory(
 ) -> Held:
     """The delta that an id names, or the current version of a key; raises `NotFound`."""
     if id is not None and key is None:
-        named = await find_relocated(call, id)
+        named = await projects.find(call, id)
         await call.node.key_order.settle([named.delta.header.namespace])
         return named
     if key is None or id is not None:
@@ -101,7 +103,7 @@ def require_version(key: str, current: Held | None, version: str) -> None:
 
 async def require_value(call: Call, key: str, current: Held | None, version: str) -> None:
     """`require_version`, which also accepts the id of a copy in the project's other namespaces."""
-    if not (current and await has_current_value(call, current, version)):
+    if not (current and await projects.has_current_value(call, current, version)):
         require_version(key, current, version)
 
 

@@ -11,6 +11,7 @@ from hive.errors import NotPermitted, StateError
 from hive.federation.invites import parse_invite
 from hive.node import config
 from hive.node.concurrency.committing import commit_in_order
+from hive.node.former_trees import add_former_trees
 from hive.node.home import ISSUER
 from hive.node.issuer import enrolment
 from hive.node.issuer.handover import CommonSettings
@@ -19,7 +20,6 @@ from hive.node.issuer.own_machines import personal_namespace
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.monitoring.federation.clones import unkept_restore
 from hive.node.node import Node
-from hive.node.projects.former_trees import add_former_trees
 from hive.node.relay.routes import invite_routes
 from hive.protocol.ports import PutMeta
 from hive.trust.identity.invite import Invite, invite_id

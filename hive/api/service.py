@@ -22,13 +22,13 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 import trio
 
+from hive.api import outbox, projects
 from hive.api.audit.recording import record_answer, record_failure
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
 from hive.api.calls.call import OPERATOR, Call, Caller, SharedState, agent_name, find_agent
 from hive.api.calls.mistakes import namespace_warnings
 from hive.api.calls.offline_window import confine_to_own, own_part
 from hive.api.calls.operation import Operation, validate
-from hive.api.calls.queueing import NO_OUTBOX, OutboxUse, refusal_warnings
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.strict_interest import interest_notice
 from hive.api.calls.unclear_arguments import require_clear, require_clear_times
@@ -375,10 +375,14 @@ class Api:
             began(waiting)
             place = named.get("prefix") or named.get("namespace") or ""
             await await_writes(waiting, ids, waiting.confine(place), timeout_s)
-        outbox = OutboxUse.of(self.node, found, named) if found.outbox else NO_OUTBOX
+        outbox_use = outbox.UNUSED
+        if found.outbox:
+            outbox_use = outbox.Use.of(
+                self.node, named, is_write=found.is_write, is_destructive=found.destructive
+            )
         if caller.preparation:  # the node cannot sign for this agent later
-            outbox = NO_OUTBOX
-        call = Call(self.node, self._shared, caller, agent, found.read_only, outbox)
+            outbox_use = outbox.UNUSED
+        call = Call(self.node, self._shared, caller, agent, found.read_only, outbox_use)
         call.allows_blocked = named.pop("allow_blocked", False)
         began(call)
         gate = ReadGate(call, found, arguments, is_last_attempt=is_last_attempt)
@@ -432,8 +436,7 @@ class Api:
             raise
         finally:
             self._shared.reading_count -= is_brief_read
-        if self.node.relocator.layouts and (call.stored or call.queued):
-            await self.node.relocator.after_write([*call.stored, *call.queued])
+        await projects.after_write(call)
         result = await _recorded(gate, call, found, resolved, result)
         if is_search := found.place == "prefix" or verb == "log":
             prefix = named.get("prefix") or named.get("namespace")
@@ -443,7 +446,7 @@ class Api:
         ):
             call.warnings += filter(None, [interest_notice(call, found, resolved)])
         if found.outbox and (is_search or found.is_write) and not caller.task:
-            call.warnings += refusal_warnings(self.node, caller.agent)
+            call.warnings += outbox.refusal_warnings(self.node, caller.agent)
         if call.warnings:
             result = {**result, "warnings": [*result.get("warnings", ()), *call.warnings]}
         return await conclude_write(call, found, result)

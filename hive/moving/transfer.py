@@ -42,6 +42,7 @@ from hive.moving.switch import Switch
 from hive.node import config
 from hive.node.config import NodeConfig
 from hive.node.credentials.tokens import TABLE_FILE, TokenTable
+from hive.node.former_trees import add_former_trees, former_trees
 from hive.node.home import ORIGINALS, Home
 from hive.node.identity.records import compact
 from hive.node.inventory.items import Move
@@ -49,7 +50,6 @@ from hive.node.inventory.stored import meta_that_is
 from hive.node.node import Node, running
 from hive.node.postponed import Feature
 from hive.node.presentation import views
-from hive.node.projects.former_trees import add_former_trees, former_trees
 from hive.node.reporting.logs import Log
 from hive.node.standbys.kinds.moved_agents import MovedAgent, MovedAgents
 from hive.protocol.ports import PutMeta

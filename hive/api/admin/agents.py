@@ -32,9 +32,9 @@ from hive.node.identity.agents import NewAgent, require_hours
 from hive.node.identity.records import agent_renewal
 from hive.node.issuer.client import not_granted_error
 from hive.node.issuer.enrolment import enrol
+from hive.node.namespace_aliases import real_namespace
 from hive.node.node import Node
 from hive.node.presentation.views import View
-from hive.node.projects.aliases import real_namespace
 from hive.node.standbys.agents.identities import SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles
 from hive.node.trust import signing

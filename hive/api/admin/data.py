@@ -15,7 +15,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import from_base64
-from hive.api.cut_off.recovering import may_import
+from hive.api.projects.recovery import may_import
 from hive.batches import batched_by_size
 from hive.errors import ConfigError, HiveError, StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
@@ -23,9 +23,9 @@ from hive.memory.namespaces import unchosen_children
 from hive.node.concurrency.pacing import paced_map
 from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources import key_backups
+from hive.node.namespace_aliases import real_namespace
 from hive.node.presentation.labels import listed_names
 from hive.node.presentation.views import View, absent_count
-from hive.node.projects.aliases import real_namespace
 from hive.paths import read_path
 from hive.protocol.commands import Import, Imported
 from hive.store.backups.backup import back_up

@@ -17,6 +17,7 @@ from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import to_base64
 from hive.api.cut_off.lookup import restorable
 from hive.api.cut_off.restoring import restored_as
+from hive.api.outbox.erasure import remove_obsolete
 from hive.errors import MalformedFrame, NotFound, StateError, StoreError
 from hive.federation.file import orgs_of
 from hive.memory.deltas.delta import ACTION_OF, Delta, Kind
@@ -130,7 +131,7 @@ def _is_personal(node: Node) -> bool:
 async def require_movable(call: Call) -> None:
     """Raises a `HiveError` if a move would lose a write or a protection."""
     node = call.node
-    await node.outbox.review()
+    await remove_obsolete(node)
     if node.tokens.has_doubted_token():  # the new home would accept it
         message = "this home was reverted or copied, and may lack revocations of its tokens"
         raise StateError(message, hint=REVERTED_HINT)

@@ -9,7 +9,6 @@ from typing import Annotated, Any, TypedDict
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Id, Offset, digits_of
 from hive.api.calls.call import Call, agent_name
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.queueing import state_of
 from hive.api.calls.schema import Range
 from hive.errors import NotFound, StateError
 from hive.memory.deltas.delta import Kind
@@ -52,7 +51,7 @@ async def outbox_list(
     writes = list(call.node.outbox.entries.values())
     return {
         "entries": await paced_map(lambda x: _entry(call, x), writes[offset : offset + count]),
-        "counts": dict(Counter(map(state_of, writes))),
+        "counts": dict(Counter(write.state for write in writes)),
     }
 
 
@@ -65,7 +64,7 @@ def _entry(call: Call, queued: Queued) -> OutboxEntry:
     return {
         "id": queued.id.hex(),
         "kind": Kind(write.kind).name.lower(),
-        "state": state_of(queued),
+        "state": queued.state,
         "reason": reason or sender.waiting_for.get((write.author, write.namespace), ""),
         "namespace": write.namespace,
         "author_name": agent_name(node, write.author),

@@ -8,10 +8,12 @@ from typing import NamedTuple
 
 import trio
 
+from hive.api import outbox, projects
 from hive.api.calls.call import Call
 from hive.api.coordination.listings import displaced_ids
 from hive.api.erasure.requests import is_message
-from hive.api.relocated import all_copies
+from hive.api.outbox.erasure import erased_by
+from hive.api.projects.erasure import all_copies
 from hive.errors import DAMAGED_HINT, StoreDamaged
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import PERMANENT_KINDS, Kind
@@ -24,9 +26,7 @@ from hive.node.coordination.outcomes import is_removed
 from hive.node.coordination.requests import is_coordinated
 from hive.node.coordination.table import key_of
 from hive.node.node import Node
-from hive.node.outbox.families import Families
 from hive.node.presentation import views
-from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.ports import is_dropped
 from hive.wire.ids import DeltaId, RecordId
 
@@ -52,7 +52,7 @@ class Summary(NamedTuple):
 class OwnEntries:
     """The deltas that a home's organisation wrote. `erased` includes the other sets."""
 
-    queued: list[Queued]
+    queued: list[outbox.Queued]
     """The outbox, oldest first."""
     missed: Missed
     stored: dict[DeltaId, Summary] = field(default_factory=dict)
@@ -86,9 +86,10 @@ class OwnEntries:
 async def read_own_entries(call: Call, missed: Missed = NOTHING_MISSED) -> OwnEntries:
     """Reads every delta. Raises `StoreDamaged` if a move would lose one."""
     node, keys = call.node, dict[str, dict[str, None]]()
-    entries = OwnEntries(list(node.outbox.entries.values()), missed)
+    entries = OwnEntries(list(outbox.queued_writes(node).values()), missed)
     for each in (each for each in entries.queued if not each.write.refusal):
-        entries.to_be_forgotten.update(map(node.outbox.real_id, getattr(each.body, "targets", ())))
+        targets = getattr(each.body, "targets", ())
+        entries.to_be_forgotten.update(outbox.real_id(node, target) for target in targets)
     entries.erased |= entries.to_be_forgotten
     relocated: list[Held] = []
     for count, held in enumerate(_own_deltas(node, entries)):
@@ -98,7 +99,7 @@ async def read_own_entries(call: Call, missed: Missed = NOTHING_MISSED) -> OwnEn
         entries.stored[id] = Summary(header.hlc, header.namespace, header.kind)
         if header.kind in PERMANENT_KINDS:  # forgets and read logs stay among the originals
             continue
-        if is_relocated(header) or node.relocator.covers(header.namespace):
+        if is_relocated(header) or projects.has_copies(call, header.namespace):
             relocated.append(held)
         if _note_erasure(node, entries, held):
             entries.erased.add(id)
@@ -184,10 +185,8 @@ async def _apply_life_cycle(node: Node, entries: OwnEntries, void: Iterable[Delt
 async def _review_queued(call: Call, entries: OwnEntries) -> None:
     """A write that has passed its own expiry moves, because it also ends the earlier versions."""
     node, forgets = call.node, entries.forgotten | entries.to_be_forgotten
-    families = await Families(node.lives, node.own.org, entries.queued, forgets).all()
+    entries.erased |= await erased_by(node, entries.queued, forgets)
     for each in entries.queued:
         header = each.held.delta.header
-        version = families[each.id].life.get(each.id) if each.content else None
-        is_too_old = node.retention.has_ended(header) and not has_expired(header, call.now_ms)
-        if is_too_old or (version and version.is_forgotten):
+        if node.retention.has_ended(header) and not has_expired(header, call.now_ms):
             entries.erased.add(each.id)

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Annotated, Final, NotRequired, TypedDict
 
+from hive.api import outbox
 from hive.api.admin.orgs import GOSSIP_WAIT_S, open_request, org_invite
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
@@ -24,7 +25,7 @@ from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, ope
 from hive.api.hosts.retention import gaps_after_move, require_no_gaps, retention_gaps
 from hive.api.hosts.stalls import Delivery, delivery_of, earlier_project, org_names, stall_notice
 from hive.api.hosts.team_roles import checked_server, roles_for_invitee
-from hive.api.memories.scoping import project_named, require_unambiguous_binding
+from hive.api.projects import project_named
 from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import ConfigError, HiveError, NotPermitted
 from hive.federation.project_invites import ProjectInvite
@@ -32,6 +33,7 @@ from hive.federation.requests import GRANT, PENDING, member, require_available
 from hive.federation.rights import CoOwnership
 from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.life_cycle import VERSION_KINDS
+from hive.memory.namespaces import COMMONS
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS, UNNAMED_ORG, Project
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.sharing import Facts, bind, state_of, stop
@@ -39,6 +41,7 @@ from hive.node.captures.privacy import exposure_warnings
 from hive.node.concurrency.waiting import until
 from hive.node.home import require_record_name
 from hive.node.issuer.own_machines import personal_namespace
+from hive.node.namespace_aliases import real_namespace
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.projects.bindings import facts_of
@@ -514,7 +517,7 @@ async def _require_bindable(call: Call, project: Project, namespace: str) -> Non
         if covers_namespace(each, namespace) or covers_namespace(namespace, each):
             hint = "choose a namespace beside it"
             raise ConfigError(f"{namespace} overlaps this project's {each}", hint=hint)
-    require_unambiguous_binding(node, project, namespace)
+    _require_unambiguous_binding(node, project, namespace)
     wait_s = GOSSIP_WAIT_S if node.access.holders.owners(namespace) else 0
     if not await until(
         lambda: node.own.org in node.access.holders.owners(namespace), _POLL_S, wait_s
@@ -556,3 +559,26 @@ def _has_node_with_fixed_rights(node: Node) -> bool:
     rights = (chain.capabilities if chain else () for chain in chains)
     is_fixed = (not (personal_namespace(held) or has_standby_mark(held)) for held in rights)
     return node.identity.issuer_service.is_open and any(is_fixed)
+
+
+def _require_unambiguous_binding(node: Node, project: Project, namespace: str) -> None:
+    """Raises `ConfigError` if binding a project would take a name from other private memories.
+
+    Programs that use the name for those would then write to the partners.
+    """
+    private = real_namespace(node, namespace)
+    if private == namespace:
+        return
+    if covers_namespace(COMMONS, namespace):
+        hint = "give the full name, or remove the alias from `namespace_aliases` in config.toml"
+        raise ConfigError(f"{namespace} is an alias from a move", hint=hint)
+    queued = (entry.write.namespace for entry in outbox.queued_writes(node).values())
+    is_used = node.store.namespaces(private, "", 1) or any(
+        covers_namespace(private, name) for name in queued
+    )
+    if is_used and private not in (*project.namespaces, *project.left):
+        raise ConfigError(
+            f"on this node, {namespace} means your private memories in {private}",
+            hint=f'make your programs use {private} for them. Then add "{namespace}={namespace}" '
+            "to `namespace_aliases` in config.toml, restart the node and repeat the command",
+        )

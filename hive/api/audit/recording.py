@@ -39,9 +39,9 @@ from hive.memory.namespaces import is_namespace
 from hive.memory.stored_text import INDEX, Stored, TextSource, parts_of, sources_in
 from hive.node import clocks
 from hive.node.memories.admission import is_denial
+from hive.node.namespace_aliases import real_namespace
 from hive.node.node import Node
 from hive.node.presentation.erased_scopes import ERASED
-from hive.node.projects.aliases import real_namespace
 from hive.node.runtime.followers.graph_indexer import need_of
 from hive.protocol.audit import RecordReads
 from hive.protocol.commands import Declined

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from dataclasses import replace
-from functools import cache, cached_property, partial
+from functools import cached_property, partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
+from hive.api import outbox
 from hive.api.calls.admission import require_repeatable, require_storable
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, digits_of, require_namespace
 from hive.api.calls.cursors import Cursors
@@ -21,14 +22,6 @@ from hive.api.calls.drafts import approval_needed, refused, written
 from hive.api.calls.idempotency import LogLocks, RecentWrites
 from hive.api.calls.import_cache import ImportCache
 from hive.api.calls.journal import EarlierWrites, WriteJournal
-from hive.api.calls.queueing import (
-    NO_OUTBOX,
-    OutboxUse,
-    has_pooled_outbox,
-    only_awaits_connection,
-    outage_refusal,
-    write_or_queue,
-)
 from hive.api.calls.results import Written
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.spelling import likely_namespace
@@ -61,12 +54,10 @@ from hive.node.memories.admission import IMPLICIT, Naming, is_denial, require_ad
 from hive.node.monitoring.refused_writes import agent_remedy
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
-from hive.node.outbox.reader import OutboxReader
 from hive.node.storage.log_recency import LogRecency
 from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.model import CLIENT_CUSTODY
 from hive.protocol.commands import Answer, Author, Authored, Declined
-from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.refusals import (
     APPROVAL_REQUIRED,
     LEAF_NOT_VALID,
@@ -292,7 +283,7 @@ class Call:
         caller: Caller,
         agent: str | None,
         read_only: bool,
-        outbox: OutboxUse = NO_OUTBOX,
+        outbox_use: outbox.Use = outbox.UNUSED,
     ) -> None:
         self.node = node
         self.shared = shared
@@ -309,13 +300,12 @@ class Call:
         """Why writes that are wholly stored may not be acknowledged (P6), if there are any."""
         self.repeated: list[DeltaId] = []
         """Writes of an earlier request that this one acknowledges, beside those in its result."""
-        self.may_queue = outbox.may_queue
-        self.asks_to_queue = outbox.is_asked
-        self.queued: dict[DeltaId, Queued] = {}
+        self.outbox_use = outbox_use
+        self.may_queue = outbox_use.may_queue
+        self.queued: dict[DeltaId, outbox.Queued] = {}
         """The writes in the outbox that this call acknowledges."""
-        self._outbox = outbox
         self._stored_memories = MemoryReader(node)
-        self._reader: OutboxReader | None = None
+        self._reader: MemoryReader | None = None
         self._decoded = DecodedEntries()
         self.scope = _NO_SCOPE
         self.allows_blocked = False
@@ -382,7 +372,8 @@ class Call:
         """`chain` without a task's limits."""
         if self._chain is None:
             record = self.node.agents.record_of(self.agent)
-            reads = self._read_only or self._outbox.is_visible  # ingress still needs a valid record
+            # Ingress still needs a valid record.
+            reads = self._read_only or self.outbox_use.is_visible
             found = self.node.records.agent_chain(record, self._now, reads=reads)
             if record and self._accepts_invalid(record):
                 found = self.node.trust.chain_of(record) or found
@@ -526,37 +517,14 @@ class Call:
     def memories(self) -> MemoryReader:
         """The store, and the queued writes that the call sees. A read keeps its first snapshot."""
         kept = self._reader
-        if not (kept and (self._read_only or not kept.outdated.is_set())):
-            sees_all = self._outbox.shows_all and not self.acts_as_agent
-            is_pooled = bool(self.node.outbox.entries) and has_pooled_outbox(self.node)
-
-            def is_wanted(queued: Queued) -> bool:
-                if sees_all or queued.write.author == self.agent:
-                    return True
-                return is_pooled and only_awaits_connection(self.node, queued)
-
-            kept = self._reader = self.with_queued(is_wanted)
+        if kept is None or (kept.is_outdated and not self._read_only):
+            kept = self._reader = outbox.reader(self)
         return kept or self._stored_memories
-
-    def with_queued(self, is_wanted: Callable[[Queued], bool]) -> OutboxReader | None:
-        """A reader with the wanted, readable queued writes; None if the outbox plays no part."""
-        if not (self._outbox.is_visible and self.node.outbox.entries):
-            return None
-        may_read = cache(self.may_read)
-
-        def is_visible(queued: Queued) -> bool:
-            return is_wanted(queued) and may_read(queued.write.namespace)
-
-        def is_left_behind(id: bytes, prefix: str) -> bool:
-            beside = self.node.relocator.hidden_beside(id)
-            return bool(beside) and self.scope.covers(prefix, beside) and may_read(beside)
-
-        hidden = self.node.relocator.hidden_by_queued
-        return OutboxReader(self.node, is_visible, is_left_behind, hidden, self.scope.trees)
 
     def read_as_agent(self) -> None:
         """Hides other agents' queued writes, also from the operator."""
-        self._outbox, self._reader = self._outbox._replace(shows_all=False), None
+        self.outbox_use = self.outbox_use._replace(shows_all=False)
+        self._reader = None
 
     def get(self, id: bytes, *, with_proof: bool = True) -> Held | None:
         """The delta with this id, if it is stored or queued, and readable."""
@@ -663,11 +631,12 @@ class Call:
         return self.require_in_scope(found[0])
 
     def _queued_with(self, prefix: str) -> list[Held]:
-        entries = self.node.outbox.entries
+        entries = outbox.queued_writes(self.node)
         named = [each.held for id, each in entries.items() if id.hex().startswith(prefix)]
         found = [each for each in named if each.delta.id in self.memories.writes]
         for delta in () if found else (each.delta for each in named):
-            if not self._outbox.is_visible and (self.sees_everything or self._is_own(delta.header)):
+            is_hidden = not self.outbox_use.is_visible
+            if is_hidden and (self.sees_everything or self._is_own(delta.header)):
                 raise StateError(
                     f"{prefix[:12]} is in this node's outbox, and not yet in a log",
                     hint="repeat this once it is sent: see `hive outbox list`",
@@ -759,7 +728,7 @@ class Call:
         write = partial(self._write, namespace, drafts)
         journal = self.caller.journal
         before_queueing = partial(journal.commit_queued, drafts) if journal else None
-        ids, queued = await write_or_queue(self, namespace, drafts, write, before_queueing)
+        ids, queued = await outbox.write(self, namespace, drafts, write, before_queueing)
         self.queued |= {each.id: each for each in queued}
         return ids
 
@@ -829,12 +798,13 @@ class Call:
                 self.require_no_outage(namespace)
             await trio.lowlevel.checkpoint()
         for namespace in () if self.allows_blocked else held_back:
-            if not (self.may_queue and outage_refusal(self, namespace)):  # or else it is queued
+            is_queued = self.may_queue and outbox.outage_refusal(self, namespace)
+            if not is_queued:
                 raise approval_needed(namespace)
 
     def require_no_outage(self, namespace: str) -> None:
         """For a dry run: raises `Refused` if a write could be neither stored nor queued now."""
-        if not self.may_queue and (refusal := outage_refusal(self, namespace)):
+        if not self.may_queue and (refusal := outbox.outage_refusal(self, namespace)):
             raise refused(Declined(with_nodes(self.node, refusal, namespace)))
 
     async def _write(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:
@@ -944,9 +914,10 @@ class Call:
         """A delta that `write` returned, whether or not the caller may read it."""
         prepared = self.caller.preparation.deltas if self.caller.preparation else {}
         held = prepared.get(id) or self.node.store.delta(id)
-        if held is None and (queued := self.queued.get(id) or self.node.outbox.entries.get(id)):
+        queued = self.queued.get(id) or outbox.queued_writes(self.node).get(id)
+        if held is None and queued:
             return self.queued.setdefault(id, queued).held
-        held = held or self.node.outbox.sent_as(id)
+        held = held or outbox.sent_as(self.node, id)
         if held is None:
             raise StateError(
                 f"{id.hex()[:12]} was written but has since been removed from its log",

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final, NamedTuple
 
+from hive.api import outbox
 from hive.memory.deltas.authoring import NO_ITEM, Draft
 from hive.node.node import Node
 from hive.policy.actions import Action
@@ -36,8 +37,8 @@ class EarlierWrites:
             if item == APPROVAL_ITEM:
                 self._actions += filter(None, [node.approvals.action(id)])
                 continue
-            real_id = node.outbox.real_id(id)
-            if node.store.has(real_id) or real_id in node.outbox.entries:
+            real_id = outbox.real_id(node, id)
+            if node.store.has(real_id) or outbox.is_queued(node, real_id):
                 self.ids.append(real_id)
                 self._by_item[item] = real_id
 

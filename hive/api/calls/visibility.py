@@ -13,6 +13,7 @@ from typing import Final
 
 import trio
 
+from hive.api import outbox
 from hive.api.calls.call import Call
 from hive.errors import NotFound, NotYetReplicated
 from hive.memory.namespaces import is_namespace
@@ -54,7 +55,7 @@ async def _missing(call: Call, ids: Sequence[str]) -> list[str]:
 
 def _has_arrived(call: Call, id: str) -> bool:
     """A header can arrive before its body. An erased memory has no body to wait for."""
-    queued = call.node.outbox.entries.values()
+    queued = outbox.queued_writes(call.node).values()
     if any(x.id.hex().startswith(id.lower()) and x.write.author == call.agent for x in queued):
         return True
     try:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
+from hive.api import outbox
 from hive.api.calls.call import Call
 from hive.api.calls.results import UNCONFIRMED_KEYS
 from hive.batches import batched
@@ -84,7 +85,7 @@ async def confirm_keys(call: Call, versions: Iterable[Held]) -> list[tuple[Held,
     ordered = [each for each in versions if is_coordinated(node, each.delta.header.namespace)]
     for held in ordered:
         header = held.delta.header
-        if (key := key_of(node, held)) is not None and held.delta.id not in node.outbox.entries:
+        if (key := key_of(node, held)) is not None and not outbox.is_queued(node, held.delta.id):
             org = node.trust.org_of(RecordId(header.leaf))
             groups.setdefault((header.namespace, org), []).append((held, key))
     found = []

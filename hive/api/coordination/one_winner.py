@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Container
 
+from hive.api import outbox
 from hive.api.calls.call import Call
-from hive.api.calls.queueing import is_offline
 from hive.errors import StateError
 from hive.node.coordination.requests import is_coordinated
 from hive.policy.approvals import policy_of
@@ -53,7 +53,7 @@ def require_one_winner(call: Call, namespace: str, condition: str, *, has_key: b
     node = call.node
     if call.earlier.ids or (has_key and is_coordinated(node, namespace)):
         return
-    if call.may_queue and (call.asks_to_queue or is_offline(call, namespace)):
+    if call.may_queue and (call.outbox_use.is_asked or outbox.is_offline(call, namespace)):
         return
     others = node.writes.other_writers(namespace)
     is_pooled = node.pool and call.caller.pool_term

@@ -16,12 +16,13 @@ from hive.api.calls.arguments import ITEM_COUNT_MAX, digits_of
 from hive.api.calls.call import PREFIX_MATCH_COUNT_MAX, Call
 from hive.api.calls.drafts import require_forgettable
 from hive.api.lookup import version_ids
+from hive.api.projects.recovery import private_copy_of
 from hive.errors import NotFound, NotPermitted, StateError
 from hive.memory.deltas.audit import is_read_log
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import Held, State
 from hive.memory.queries.filters import RecallFilter
-from hive.memory.reissue import is_copy_of, origins_of
+from hive.memory.reissue import origins_of
 from hive.node.presentation import views
 from hive.protocol.persistence.cut_off import is_by_expelled, predecessors
 from hive.protocol.ports import CutOff, Position
@@ -106,10 +107,7 @@ def find_to_forget(call: Call, prefix: str) -> Held:
             kept = find_cut_off(call, prefix)
         except NotFound:
             return call.find(prefix)
-        copy = (
-            None if kept.delta.body else call.node.relocator.finder().copy_of_absent(kept.delta.id)
-        )
-        if copy and is_copy_of(copy.delta.header, kept.delta.id) and call.get(copy.delta.id):
+        if not kept.delta.body and (copy := private_copy_of(call, kept.delta.id)):
             return call.require_in_scope(copy)  # it was restored privately, and then dropped
         return call.require_in_scope(as_held(kept))
     return call.find(prefix)

@@ -15,13 +15,13 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
+from hive.api.projects.recovery import may_import
 from hive.errors import MalformedFrame
 from hive.memory.deltas.delta import Delta, parse_delta_untrusted
 from hive.node.concurrency import turns
-from hive.node.memories.admission import SharingStopped, require_open
 from hive.node.node import Node
 from hive.protocol.commands import Import, Imported, KeepSealed
-from hive.wire.ids import Inception, RecordId
+from hive.wire.ids import RecordId
 
 HEALING_S_MAX: Final = 30
 """A fork that takes longer to heal is reported as cut-off entries."""
@@ -90,34 +90,6 @@ def decoded(untrusted: bytes) -> Delta | None:
         return parse_delta_untrusted(untrusted)
     except MalformedFrame:
         return None
-
-
-def may_import(call: Call, untrusted: bytes) -> bool:
-    """Whether `require_open` lets a delta from a file into its log. If not, the caller is warned.
-
-    Nodes send on what they store, so importing the organisation's unsent delta is a write. That of
-    a retired node is beyond its seal and enters no log.
-    """
-    node = call.node
-    if not node.projects.current or (delta := decoded(untrusted)) is None:
-        return True
-    writer = node.roster.find(Inception(delta.header.writer))
-    is_own = node.trust.org_of(RecordId(delta.header.leaf)) == node.own.org
-    if not is_own or (writer and writer.is_removed) or node.store.has(delta.id):
-        return True
-    try:
-        require_open(node, delta.header.namespace, [delta.header.kind])
-    except SharingStopped as error:
-        name = writer.member.name if writer else "another node"
-        warning = (
-            f"the unsent writes of {name} were left out, because {error}. If that node is lost, "
-            "`hive retire NAME --from SOURCE` copies them privately. Otherwise, keep the source "
-            "and repeat this once the project is shared there again"
-        )
-        if warning not in call.warnings:
-            call.warnings.append(warning)
-        return False
-    return True
 
 
 async def _admissible(call: Call, missing: Missing) -> AsyncGenerator[tuple[bytes, ...]]:

@@ -34,6 +34,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.results import UNCONFIRMED_KEYS
 from hive.api.cut_off.lookup import as_held, is_adoptable, is_found, is_visible
 from hive.api.lookup import current_in, life_of, lives_by_key
+from hive.api.projects.recovery import PrivateHome, private_home
 from hive.errors import MalformedFrame, QuorumNotMet, Refused, StateError
 from hive.memory.credentials import credential_in, texts_in
 from hive.memory.deltas.authoring import Draft
@@ -57,9 +58,6 @@ from hive.node.coordination.outcomes import REMOVAL_REASON
 from hive.node.coordination.requests import is_coordinated
 from hive.node.memories.admission import is_screened
 from hive.node.presentation import views
-from hive.node.projects.layouts import Layout
-from hive.node.projects.planning import why_it_stays
-from hive.node.projects.writer import RelocationWriter
 from hive.policy.actions import WRITE_COUNT_MAX
 from hive.policy.regions import admits
 from hive.protocol.ports import CutOff
@@ -137,7 +135,7 @@ class Restoration:
 
         def placed(delta: Delta) -> tuple[str, Draft] | None:
             is_due = views.body_of(delta) and not restored_as(self._call, delta)
-            if not is_due or self._private_layout(delta) or self._refused_credential(delta):
+            if not is_due or self._private_home(delta) or self._refused_credential(delta):
                 return None
             return delta.header.namespace, reissue_draft(delta)
 
@@ -170,8 +168,8 @@ class Restoration:
                 f"first propose a policy with `regions` for {header.namespace}"
             )
             return
-        if layout := self._private_layout(delta):
-            await self._copy_privately(kept, layout)
+        if home := self._private_home(delta):
+            await self._copy_privately(kept, home)
             return
         if kind := self._refused_credential(delta):
             self.unrestorable[delta.id] = f"{header.namespace} refuses what looks like {kind}"
@@ -192,24 +190,19 @@ class Restoration:
         kind = credential_in(texts_in(delta.body))
         return kind if kind and is_screened(self._call.node, delta.header.namespace) else ""
 
-    def _private_layout(self, delta: Delta) -> Layout | None:
+    def _private_home(self, delta: Delta) -> PrivateHome | None:
         """Where the organisation's delta goes if `require_open` would refuse its reissue."""
         if delta.header.kind == Kind.FORGET or is_adoptable(self._call, delta):
             return None
-        layout = self._call.node.relocator.closed_to(delta.header.namespace)
-        return layout.private if layout else None
+        return private_home(self._call, delta.header.namespace)
 
-    async def _copy_privately(self, kept: CutOff, layout: Layout) -> None:
-        call = self._call
+    async def _copy_privately(self, kept: CutOff, home: PrivateHome) -> None:
         held = as_held(kept)
         id = kept.delta.id
         await self.flush()
-        if what := why_it_stays(call.node, layout, held):
-            self.unrestorable[id] = f"sharing has stopped there, and {what} get no private copy"
-            return
-        writer = RelocationWriter(call.node, call.node.relocator.finder(), call.agent.hex())
-        if copy := await writer.restore(held, layout):
-            call.stored += writer.reissued.values()
+        if refusal := home.refusal(held):
+            self.unrestorable[id] = refusal
+        elif copy := await home.restore(held):
             self.reissues[id] = copy
             self.copied.append(kept)
         else:

@@ -20,7 +20,7 @@ from hive.api.erasure.receipts import (
     orgs_without_known_nodes,
     with_remains,
 )
-from hive.api.relocated import all_copies
+from hive.api.projects.erasure import all_copies, former_copies
 from hive.errors import CustodyUnavailable, StateError
 from hive.memory.deltas.log import State
 from hive.node.concurrency.waiting import until
@@ -88,7 +88,7 @@ async def forget_status(call: Call, id: Id, wait_s: Wait = 5) -> View:
     # A memory outlives the expiry of an earlier version.
     if held.state is State.FORGOTTEN or (copies and not copies[0].current):
         ids = await with_remains(call, ids)
-        ids += [old.delta.id for new in ids for old in call.node.relocator.returns.replaced_by(new)]
+        ids += [old.delta.id for new in ids for old in former_copies(call, new)]
     others = filter(None, (erasable(store, other) for other in ids[1:]))
     erased = [held, *(other for other in others if is_erased(store, other))]
     receipts = await collect_receipts(call, erased, wait_s)

@@ -17,6 +17,7 @@ from hive.api.erasure.receipts import org_names
 from hive.api.erasure.requests import Request, send_request, stored_requests
 from hive.api.erasure.rights import may_forget
 from hive.api.erasure.selection import Match, Selection
+from hive.api.outbox.erasure import discard_queued
 from hive.errors import HiveError, Refused
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import Delta, Kind
@@ -130,7 +131,7 @@ class Erasure:
         erased = [each.held for each in self.having("forgotten") if not each.action]
         await record_passages(self._call, erased)
         queued = [each.id for each in self._selection.matches if each.is_queued]
-        await self._call.node.outbox.discard(queued, is_certified=True)
+        await discard_queued(self._call.node, queued, is_certified=True)
         if self._own_copies:
             outcome = "failed"
             with self._recording("cannot erase this node's copies"):

@@ -9,6 +9,7 @@ from functools import partial
 from itertools import compress
 from typing import Final
 
+from hive.api import projects
 from hive.api.calls.call import Call
 from hive.api.calls.content import normalised
 from hive.api.calls.import_cache import Imported
@@ -18,6 +19,7 @@ from hive.api.erasure.rights import may_forget
 from hive.api.erasure.selection import Match, stored_in
 from hive.api.lookup import current_in, life_of, version_ids
 from hive.api.memories.imported import imported_from
+from hive.api.outbox import Queued
 from hive.errors import ConfigError
 from hive.memory.deltas.authoring import OnConflict
 from hive.memory.deltas.bodies import REMOVED, Content, InvalidateBody
@@ -32,7 +34,6 @@ from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
 from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.actions import Action
-from hive.protocol.policy.queued_writes import Queued
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId
@@ -159,7 +160,7 @@ class ForgetFilter:
             return False
         if target.delta.header.kind != Kind.LINK:  # only for a project's withdrawal
             is_erased = target.delta.id in self._taken or target.state is State.FORGOTTEN
-            return is_erased and self._call.node.relocator.covers(ending.delta.header.namespace)
+            return is_erased and projects.has_copies(self._call, ending.delta.header.namespace)
         return target.delta.id in self._decided or not target.delta.body
 
     def _is_wanted_draft(self, held: Held) -> bool:

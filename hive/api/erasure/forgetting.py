@@ -34,6 +34,7 @@ from hive.api.erasure.steps.plan import Selection
 from hive.api.erasure.steps.reporting import add_outcome, describe
 from hive.api.erasure.steps.selecting import add_versions, select_ids, select_key
 from hive.api.erasure.steps.writing import write
+from hive.api.projects.erasure import follow_sharing
 from hive.errors import ConfigError
 from hive.memory.queries.filters import RecallFilter
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
@@ -65,7 +66,7 @@ async def forget(
     check_locally: CheckLocally = False,
 ) -> Forgotten:
     """Erase memories by id or key, with all their versions, on every node. It cannot be undone."""
-    await call.node.relocator.follow_bindings()
+    await follow_sharing(call)
     if key is not None and not ids:
         namespace = call.namespace(namespace)
         if if_version and not check_locally:

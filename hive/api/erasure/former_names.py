@@ -12,7 +12,7 @@ from contextlib import aclosing
 from hive.api.calls.call import Call
 from hive.api.erasure.filtering import ForgetFilter
 from hive.api.erasure.rights import forgettable
-from hive.api.relocated import all_copies
+from hive.api.projects.erasure import all_copies
 from hive.errors import ConfigError, NotPermitted
 from hive.memory.deltas.log import Held
 

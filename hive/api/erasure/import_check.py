@@ -14,13 +14,14 @@ from typing import Annotated, Final, Literal, NamedTuple, NotRequired, TypedDict
 
 import trio
 
+from hive.api import projects
 from hive.api.calls.arguments import Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
 from hive.api.erasure.similar import TextSearch, Version
 from hive.api.memories.import_history import readable_namespace
-from hive.api.memories.import_lookups import VersionIds, parse_ids, project_counterparts
+from hive.api.memories.import_lookups import VersionIds, parse_ids
 from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import Content
 from hive.memory.erasure.passages import CELL, PASSAGE, RECORD, Passages, sought_by, source_name
@@ -93,7 +94,7 @@ async def import_erased(
     """Report which entries have all of an erased version, or the term of an erased subject."""
     name = readable_namespace(call, namespace)
     call.disclose(name)
-    names = list(project_counterparts(call, name)) or [name]
+    names = projects.names_in_project(call, name)
     if not call.caller.is_operator:  # the operator also imports for agents that may not read
         names = list(filter(call.may_read, names))
     indexes = await call.node.kinds.erasures.indexes(names)

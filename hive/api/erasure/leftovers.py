@@ -22,6 +22,7 @@ from hive.api.erasure.selection import (
 from hive.api.erasure.similar import QUICK_COUNT_MAX, copies_left
 from hive.api.graph.evidence import evidence_need
 from hive.api.lookup import version_ids
+from hive.api.outbox.erasure import referring_to
 from hive.api.watches.entries import entry, with_link_text
 from hive.errors import ConfigError, StoreError
 from hive.memory.deltas.delta import Kind
@@ -29,7 +30,6 @@ from hive.memory.deltas.log import Held
 from hive.memory.erasure.terms import Term
 from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.remains import versions_of
-from hive.node.outbox.sender import named_by
 from hive.wire.ids import DeltaId
 
 LEFT_COUNT_MAX: Final = 100
@@ -152,10 +152,8 @@ class Leftovers:
             call.warnings.append(f"links to these memories were not searched: {error}")
         else:
             self.add(match_of(call, each) for each in referring if each and each.delta.body)
-        targeted, real_id = set(ids), call.node.outbox.real_id
-        for each in call.memories.writes.values():
-            if not targeted.isdisjoint(map(real_id, named_by(each))):
-                self.add([match_of(call, each.held)])
+        for queued in referring_to(call.node, ids, call.memories.writes.values()):
+            self.add([match_of(call, queued.held)])
 
 
 def _copies_warning(allowed: Sequence[str], denied: Sequence[str]) -> str:

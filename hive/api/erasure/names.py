@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from hive.api.erasure.captures import erase_capture_errors
-from hive.api.erasure.projects import erase_unused_projects
+from hive.api.projects.subjects import erase_unused_projects
 from hive.memory.erasure.terms import Term
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.items import ErasedNames

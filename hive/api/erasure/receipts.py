@@ -30,10 +30,10 @@ from hive.api.erasure.certificates import (
     is_complete,
     signed_digest,
 )
-from hive.api.erasure.copies import COPY_MAY_EXIST, has_former_copy, was_copied_without_link
+from hive.api.erasure.copies import COPY_MAY_EXIST, was_copied_without_link
 from hive.api.erasure.holders import Holders
 from hive.api.erasure.scope_gaps import Gap
-from hive.api.relocated import all_copies
+from hive.api.projects.erasure import all_copies, has_former_copy
 from hive.api.roster_gaps import warn_of_roster_gaps
 from hive.errors import StateError
 from hive.memory.deltas.log import Held, State

@@ -17,6 +17,7 @@ from typing import Final
 
 import trio
 
+from hive.api import outbox
 from hive.api.calls.call import Call
 from hive.api.calls.results import SubjectEntry
 from hive.api.cut_off.lookup import relatives_of
@@ -28,7 +29,7 @@ from hive.api.erasure.scope_gaps import Cause, Gap, scope_gaps
 from hive.api.exports import has_damage
 from hive.api.graph.arguments import scope_of
 from hive.api.lookup import version_ids
-from hive.api.relocated import all_copies
+from hive.api.projects.erasure import all_copies
 from hive.errors import DAMAGED_HINT, StateError
 from hive.graph.query.entities import Entities
 from hive.graph.query.view import View, WorkLimitReached
@@ -166,7 +167,8 @@ async def stored_in(call: Call, prefix: str, namespaces: Sequence[str]) -> Async
 
 
 def _may_see(call: Call, held: Held) -> bool:
-    is_hidden = (id := held.delta.id) in call.node.outbox.entries and id not in call.memories.writes
+    id = held.delta.id
+    is_hidden = outbox.is_queued(call.node, id) and id not in call.memories.writes
     return not is_hidden and call.may_read(held.delta.header.namespace)
 
 
@@ -276,7 +278,7 @@ def _candidates(
 
 
 def match_of(call: Call, held: Held, fields: tuple[str, ...] = ()) -> Match:
-    if held.delta.id in call.memories.writes or held.delta.id in call.node.outbox.entries:
+    if held.delta.id in call.memories.writes or outbox.is_queued(call.node, held.delta.id):
         return Match(held, call.node.own.org, fields, False, is_queued=True)
     org = call.node.trust.org_of(RecordId(held.delta.header.leaf)) or b""
     stored = call.node.store.delta(held.delta.id)

@@ -19,11 +19,11 @@ from functools import cache, partial
 from itertools import chain
 from typing import Final, NamedTuple
 
+from hive.api import projects
 from hive.api.calls.call import Call
 from hive.api.erasure.filtering import queued_forget_of
 from hive.api.erasure.selection import MATCH_COUNT_MAX
 from hive.api.lookup import version_ids
-from hive.api.memories.import_lookups import project_counterparts
 from hive.errors import StoreError
 from hive.graph.life_cycle.lives import LifeReader
 from hive.graph.life_cycle.removals import invalidated_like
@@ -137,7 +137,7 @@ async def copies_left(call: Call, targets: Sequence[Held], gone: Collection[Delt
 
 def _searched_with(call: Call, namespace: str) -> list[str]:
     """A namespace and the others that its project has had, as far as the caller may read them."""
-    return list(filter(call.may_read, project_counterparts(call, namespace) or [namespace]))
+    return list(filter(call.may_read, projects.names_in_project(call, namespace)))
 
 
 async def _with_whole_text(call: Call, targets: Sequence[Version]) -> list[Held]:

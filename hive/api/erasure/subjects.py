@@ -23,7 +23,6 @@ from hive.api.erasure.names import erase_names
 from hive.api.erasure.outboxes import outbox_gaps, search_outboxes
 from hive.api.erasure.passages import record_subject
 from hive.api.erasure.pending import as_target
-from hive.api.erasure.projects import project_warnings
 from hive.api.erasure.receipts import (
     Wait,
     collect_receipts,
@@ -51,6 +50,7 @@ from hive.api.erasure.selection import (
     why_broad,
 )
 from hive.api.exports import has_damage
+from hive.api.projects.subjects import project_warnings
 from hive.api.standby_delivery import find_with_standbys
 from hive.errors import ConfigError, HiveError, NotFound, StateError
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX

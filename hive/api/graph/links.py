@@ -9,6 +9,7 @@ from typing import Annotated, NotRequired, TypedDict
 
 import trio
 
+from hive.api import projects
 from hive.api.calls.arguments import DryRun, Id, Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
@@ -17,7 +18,6 @@ from hive.api.calls.schema import Range
 from hive.api.calls.times import time_of
 from hive.api.graph.arguments import BATCH_COUNT_MAX, Name, node_name, require_citable, write_lock
 from hive.api.lookup import current_in, life_of
-from hive.api.relocated import find_relocated, to_change
 from hive.batches import batched
 from hive.errors import ConfigError, LocalError, NotPermitted, StateError
 from hive.graph.model import Fact, checked_fact, checked_name, fact_of, format_time
@@ -204,7 +204,7 @@ async def kg_invalidate(
     """Record that a link or memory of your organisation is no longer true. Nothing is erased."""
     if earlier := call.earlier.id_of():
         return call.written(earlier)
-    named = await to_change(call, await find_relocated(call, id))
+    named = await projects.to_change(call, await projects.find(call, id))
     draft = await invalidation_draft(call, id, named, valid_until, reason)
     (written,) = await call.write(named.delta.header.namespace, (draft,))
     return call.written(written)

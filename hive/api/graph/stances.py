@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Annotated
 
+from hive.api import projects
 from hive.api.calls.arguments import Id, Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
@@ -15,7 +16,6 @@ from hive.api.lookup import current_in, life_of
 from hive.api.reach.arguments import TIMEOUT_S, Reach, Timeout
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import Gathering
-from hive.api.relocated import find_relocated, to_change, unless_paused
 from hive.errors import ConfigError, NotFound, NotPermitted, StateError
 from hive.graph.evidence.lookups import ERASED, SOURCE
 from hive.graph.evidence.reader import EvidenceReader
@@ -75,7 +75,7 @@ async def find_anywhere(call: Call, id: str, reach: Reach, timeout_s: float) -> 
     """
 
     try:
-        return await find_relocated(call, id)
+        return await projects.find(call, id)
     except NotFound as error:
         if reach == "local" or not ID.fullmatch(id := id.lower()):
             error.hint += "; for another node's memory, give all 64 digits and reach `federation`"
@@ -107,7 +107,7 @@ async def _write(
     namespace: str | None,
 ) -> Written:
     if namespace is None:
-        target = await to_change(call, target)
+        target = await projects.to_change(call, target)
     life = await life_of(call, target)
     if not call.node.retention.as_of_now(target).delta.body:  # its id still names the memory
         target = current_in(call, life) or target
@@ -122,7 +122,7 @@ async def _write(
     if is_gone or not call.node.retention.as_of_now(target).delta.body:
         raise StateError(f"the content of {id[:12]} is gone", hint=f"see `hive show {id[:12]}`")
     home, node = header.namespace, call.node
-    default = unless_paused(call, home)
+    default = projects.statement_namespace(call, home)
     where = call.namespace(namespace or (default if call.allows(LINK, default) else None))
     if not node.access.may_cite(where, home):
         hint = f"give a namespace that only holders of {home} hold, such as {home}"

@@ -11,13 +11,14 @@ from typing import Annotated, Final, NamedTuple
 
 import trio
 
+from hive.api import outbox
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Item
 from hive.api.calls.call import Call, Caller, find_agent
 from hive.api.calls.content import checked_content
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
-from hive.api.memories.scoping import project_named
+from hive.api.projects import project_named
 from hive.api.service import Api
 from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.deltas.bodies import TEXT_BYTES_MAX, ForgetBody
@@ -136,7 +137,7 @@ def _stored_text(text: str) -> str:
 async def _update_history(node: Node, prefix: str, namespace: str) -> None:
     await node.postponed.finish(Feature.CAPTURES)
     store = node.store
-    writes = node.outbox.entries.values()
+    writes = outbox.queued_writes(node).values()
     queued = [(each.id, each.content) for each in writes if each.write.namespace == namespace]
 
     saved: list[PutMeta] = []
@@ -156,7 +157,7 @@ async def _update_history(node: Node, prefix: str, namespace: str) -> None:
 async def _new_messages(node: Node, own: _OwnCaptures, items: Sequence[Item]) -> dict[str, Item]:
     """Masked, and by their digests."""
     found: dict[str, Item] = {}
-    bodies = (each.body for each in node.outbox.entries.values())
+    bodies = (each.body for each in outbox.queued_writes(node).values())
     forgetting = {id for each in bodies if isinstance(each, ForgetBody) for id in each.targets}
     for item in items:
         await trio.lowlevel.checkpoint()
@@ -174,8 +175,9 @@ async def _new_messages(node: Node, own: _OwnCaptures, items: Sequence[Item]) ->
 
 async def _are_live_elsewhere(node: Node, copies: Sequence[DeltaId], own: _OwnCaptures) -> bool:
     """False if a copy is the host's own or is erased. A discarded or retired one is absent."""
-    for id in map(node.outbox.real_id, copies):
-        queued = node.outbox.entries.get(id)
+    for copy in copies:
+        id = outbox.real_id(node, copy)
+        queued = outbox.queued_writes(node).get(id)
         held = queued.held if queued else node.store.delta(id)
         if held is None or own.includes(node, held.delta.header):
             return False

@@ -7,15 +7,15 @@ from typing import Annotated, Final, Required, TypedDict
 
 import trio
 
+from hive.api import outbox
 from hive.api.calls.call import OPERATOR, Call
 from hive.api.calls.later_rights import follow_first_machine
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.queueing import OutboxUse
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
 from hive.api.hosts.stalls import org_names, stall_notice
-from hive.api.memories.scoping import project_named
 from hive.api.memories.writing import remember_many
+from hive.api.projects import project_named
 from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import ConfigError, HiveError
 from hive.memory.namespaces import is_namespace
@@ -196,9 +196,9 @@ async def announce(call: Call, *, is_inviting: bool = False) -> str:
         return ""
     if not node.access.is_private(namespace):
         return f"{namespace} is not private"
-    outbox = OutboxUse(is_visible=node.settings.outbox, may_queue=node.settings.outbox)
+    use = outbox.Use(is_visible=node.settings.outbox, may_queue=node.settings.outbox)
     try:
-        own = Call(node, call.shared, OPERATOR, None, read_only=False, outbox=outbox)
+        own = Call(node, call.shared, OPERATOR, None, read_only=False, outbox_use=use)
         await node.agents.use(own.agent)
         await remember_many(
             own, [{"text": each, "indexed": False} for each in texts], namespace, once=True

@@ -20,6 +20,7 @@ from typing import Annotated, Final, NamedTuple, NotRequired, Required, TypedDic
 
 import trio
 
+from hive.api import projects
 from hive.api.calls.admission import decide
 from hive.api.calls.arguments import Id, MemoryChanges
 from hive.api.calls.call import Call
@@ -28,7 +29,6 @@ from hive.api.calls.results import WrittenIds
 from hive.api.calls.schema import Range
 from hive.api.graph.links import invalidation_draft
 from hive.api.memories.versions import plain_update
-from hive.api.relocated import find_relocated, to_change
 from hive.errors import ConfigError, DeltaTooLarge, NotFound, NotPermitted, StateError
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import Kind
@@ -128,7 +128,7 @@ async def _targets(call: Call, kind: Kind, ids: Sequence[str]) -> _Targets:
     owners: list[tuple[str, bytes]] = []
 
     async def find(position: int) -> Held | None:
-        held = await to_change(call, await find_relocated(call, ids[position]))
+        held = await projects.to_change(call, await projects.find(call, ids[position]))
         header = held.delta.header
         owners.append((header.namespace, call.node.trust.org_of(RecordId(header.leaf)) or b""))
         return held if owners[-1] == owners[0] else None

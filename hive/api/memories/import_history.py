@@ -10,13 +10,14 @@ from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict, cast
 
 import trio
 
+from hive.api import projects
 from hive.api.calls.admission import decide
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX, Cursor, Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.cursors import open_cursor, seal_cursor
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
-from hive.api.memories.import_lookups import VersionIds, parse_ids, project_counterparts
+from hive.api.memories.import_lookups import VersionIds, parse_ids
 from hive.errors import ConfigError, NotPermitted
 from hive.graph.life_cycle.lives import LifeReader
 from hive.graph.storage.index import GraphIndex
@@ -325,7 +326,7 @@ async def import_states(
     ids = asked = parse_ids(versions)
     names = [name]
     if call.caller.is_operator:  # an agent must not learn which ids other namespaces have
-        names = list(project_counterparts(call, name)) or names
+        names = projects.names_in_project(call, name)
         if len(names) == 1 and not (confined or node.retention.expired_up_to_ms(name)):
             ids = sorted(await trio.to_thread.run_sync(without_body, node.store, ids))
     result = ImportStates(forgotten=[], expired=[], absent=[], reissued={})

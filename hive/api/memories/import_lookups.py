@@ -17,13 +17,10 @@ from hive.errors import ConfigError
 from hive.memory.deltas.bodies import SupersedeBody
 from hive.memory.deltas.delta import SALT_BYTES
 from hive.memory.deltas.log import Head, Held
-from hive.memory.namespaces import is_namespace
 from hive.memory.reissue import AUTHOR_PREFIX_BYTES, origins_of
 from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation.views import logs_of
-from hive.node.projects.bindings import project_of
 from hive.store.lmdb.row_search import entries_at, rows_of, rows_with, without_body
-from hive.trust.capability import covers_namespace
 from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId
 
 PAGE_COUNT: Final = 128
@@ -58,45 +55,6 @@ async def versions_gone(call: Call, namespace: str, versions: VersionIds) -> Gon
         stored = filter(None, await paced_map(node.store.delta, ids))
         gone |= {x.delta.id for x in stored if node.retention.has_ended(x.delta.header)}
     return {"versions": [id.hex() for id in ids if id in gone]}
-
-
-def project_counterparts(call: Call, namespace: str) -> dict[str, bool]:
-    """The names that a namespace has had in its project, and whether the project has left each.
-
-    The present one is first. A paused one counts as left. The result is empty outside a project.
-    """
-    personal = call.node.settings.namespace
-    found: dict[str, bool] = {}
-    for entry in call.node.projects.current:
-        project = project_of(call.node, entry, personal)
-        roots = (*project.namespaces, *project.left)
-        covering = [root for root in roots if covers_namespace(root, namespace)]
-        if covering and not covers_namespace(nearest := max(covering, key=len), personal):
-            names = (root + namespace.removeprefix(nearest) for root in roots)
-            for name in filter(is_namespace, names):
-                is_paused = project.only_reads(name)
-                found[name] = found.get(name, True) and (is_paused or project.has_left(name))
-    return found
-
-
-def left_at_ms(call: Call, namespace: str) -> int:
-    """When its project left a namespace, at the latest. A pause has no recorded start."""
-    node = call.node
-    times = []
-    for entry in node.projects.current:
-        project = project_of(node, entry, node.settings.namespace)
-        if project.only_reads(namespace):
-            times.append(call.now_ms)
-        elif project.has_left(namespace):
-            times.append(node.relocator.changed_here_ms(entry))
-    return max(times, default=call.now_ms)
-
-
-def is_paused_in_project(call: Call, namespace: str) -> bool:
-    """Whether hosts still read a namespace that counts as left. Its memories may lack copies."""
-    node = call.node
-    projects = (project_of(node, entry, node.settings.namespace) for entry in node.projects.current)
-    return any(project.only_reads(namespace) for project in projects)
 
 
 class Authorship:

@@ -20,11 +20,11 @@ from typing import Final, NamedTuple
 
 import trio
 
+from hive.api import projects
 from hive.api.calls.call import BATCH_BYTES, BATCH_COUNT, Call
 from hive.api.calls.import_cache import Cached, Imported
 from hive.api.calls.readable import ReadableNamespaces
 from hive.api.lookup import version_ids
-from hive.api.memories.import_lookups import project_counterparts
 from hive.batches import batched
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Kind
@@ -130,10 +130,10 @@ async def imported_from(call: Call, prefix: str, wanted: RecallFilter) -> Import
     if not (wanted.source and (with_history := await cache.namespaces(log))):
         return _NOTHING
     readable = ReadableNamespaces(call, prefix)
-    projects = {tuple(project_counterparts(call, name)) or (name,) for name in with_history}
+    by_project = {tuple(projects.names_in_project(call, name)) for name in with_history}
     histories = [
         tuple(filter(call.has_read_right, names))
-        for names in sorted(projects)
+        for names in sorted(by_project)
         if readable.among(names)
     ]
     if not histories:

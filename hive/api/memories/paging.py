@@ -21,6 +21,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
 
+from hive.api import outbox
 from hive.api.calls.call import Call
 from hive.api.calls.readable import ReadableNamespaces
 from hive.api.coordination.listings import confirmed_ids
@@ -143,7 +144,7 @@ class Listing:
         early = {id for id, write in reader.writes.items() if write.version.hlc <= last_hlc}
         if len(early) == len(reader.writes):
             return reader
-        return self._call.with_queued(lambda write: write.id in early) or reader
+        return outbox.reader(self._call, lambda write: write.id in early) or reader
 
     async def _listed(self, start: Start | None, window: Window) -> list[DeltaId]:
         """What the search index and the outbox list."""
@@ -207,7 +208,7 @@ class Listing:
 
     def _sent_position(self, position: Position) -> Position:
         """The new position of a queued write that has been sent; any other stays."""
-        sent = self._call.node.outbox.sent_as(DeltaId(position[1])) if position[1] else None
+        sent = outbox.sent_as(self._call.node, DeltaId(position[1])) if position[1] else None
         if sent is None or self._call.node.store.has(DeltaId(position[1])):
             return position
         return _position_of_sent(version_of(sent.delta, None))

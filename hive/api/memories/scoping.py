@@ -6,55 +6,21 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
+from hive.api import projects
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call, CallScope
 from hive.api.calls.operation import Operation
 from hive.errors import ConfigError
 from hive.memory.erasure.subject_requests import has_only_requests
-from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
-from hive.memory.parts import is_adapter_namespace
+from hive.memory.namespaces import SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.projects import CONVERSATIONS, Project, has_own_records
 from hive.memory.scopes import RESERVED_IDS, segment_of
 from hive.node.config import NodeConfig
 from hive.node.memories.admission import IMPLICIT, Naming
+from hive.node.namespace_aliases import alias_notice, hidden_namespaces, is_hidden, real_namespace
 from hive.node.node import Node
-from hive.node.projects.aliases import alias_notice, hidden_namespaces, is_hidden, real_namespace
-from hive.node.projects.bindings import project_of
-from hive.trust.capability import RECALL, covers_namespace
+from hive.trust.capability import covers_namespace
 from hive.wire.ids import NAMESPACE_BYTES_MAX
-
-
-def require_unambiguous_binding(node: Node, project: Project, namespace: str) -> None:
-    """Raises `ConfigError` if binding a project would take a name from other private memories.
-
-    Programs that use the name for those would then write to the partners.
-    """
-    private = real_namespace(node, namespace)
-    if private == namespace:
-        return
-    if covers_namespace(COMMONS, namespace):
-        hint = "give the full name, or remove the alias from `namespace_aliases` in config.toml"
-        raise ConfigError(f"{namespace} is an alias from a move", hint=hint)
-    queued = (entry.write.namespace for entry in node.outbox.entries.values())
-    is_used = node.store.namespaces(private, "", 1) or any(
-        covers_namespace(private, name) for name in queued
-    )
-    if is_used and private not in (*project.namespaces, *project.left):
-        raise ConfigError(
-            f"on this node, {namespace} means your private memories in {private}",
-            hint=f'make your programs use {private} for them. Then add "{namespace}={namespace}" '
-            "to `namespace_aliases` in config.toml, restart the node and repeat the command",
-        )
-
-
-def project_named(call: Call, name: str) -> Project:
-    """The caller's project. An agent without rights in a shared one keeps to its own namespace."""
-    own = Project(call.default_namespace, name)
-    require_namespace(own.namespace)
-    project = project_of(call.node, call.node.projects.named(name), own.personal)
-    if not project.bound or call.sees_everything or call.allows(RECALL, project.bound):
-        return project
-    return project if own.namespace in project.closed else project._replace(bound="")
 
 
 def resolve_aliases(node: Node, arguments: dict[str, Any], settings: NodeConfig) -> None:
@@ -81,7 +47,7 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
     arguments = dict(given)
     project = None
     if operation.is_read and (name := arguments.pop("project", None)) is not None:
-        project = project_named(call, name)
+        project = projects.project_named(call, name)
     if not (operation.place or operation.confines_ids):
         call.scope = CallScope(project=project)
         return arguments
@@ -114,7 +80,7 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
         project,
         naming=Naming(arguments[place], named_at_ms) if is_named else IMPLICIT,
         is_internal=internal_namespaces(call) if is_listing else None,
-        moved_to=present_name(call, arguments.get(place) or "") if follows_project else "",
+        moved_to=projects.present_name(call, arguments.get(place) or "") if follows_project else "",
     )
     # Not for `forget_matching`, which must still refuse a call without any filter.
     if place == "prefix" and call.caller.task and operation.read_only:
@@ -128,21 +94,6 @@ def internal_namespaces(call: Call) -> Callable[[str], bool]:
     """The test of whether a namespace has hive's records about projects or subject requests."""
     store = call.node.store
     return cache(lambda name: has_own_records(name) or has_only_requests(store, name))
-
-
-def present_name(call: Call, name: str) -> str:
-    """Where a project's memories are now, if `name` is or is below its former private namespace.
-
-    Otherwise it is empty. The items of adapters do not move with a project.
-    """
-    layouts = [layout for layout in call.node.relocator.layouts if layout.root_of(name)]
-    if len(layouts) != 1 or is_adapter_namespace(name):
-        return ""
-    (layout,) = layouts
-    if layout.root_of(name) not in layout.earlier or layout.is_joint(name):
-        return ""
-    present = layout.in_home(name)
-    return present if is_namespace(present) and not covers_namespace(name, present) else ""
 
 
 def _spans_two_trees(project: Project, arguments: Mapping[str, Any]) -> bool:

@@ -16,18 +16,18 @@ from typing import Final
 
 import trio
 
-from hive.api.calls.admission import decide
+from hive.api import outbox, projects
 from hive.api.calls.arguments import Item
 from hive.api.calls.call import Call
 from hive.api.calls.content import checked_content, with_metadata_field
 from hive.api.calls.drafts import memory_draft
 from hive.api.calls.idempotency import LOOK_BACK_COUNT, Statement, short_hash, statement_of
-from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.coordination.one_winner import require_one_winner
 from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write
 from hive.api.lookup import current_in, life_of, lives_by_key, require_value
 from hive.api.memories.part_expiry import expire_parts
+from hive.api.memories.queued_puts import queued_statements, repeat_or_warn
 from hive.api.memories.succession import (
     first_created_ms,
     is_unchanged,
@@ -36,19 +36,15 @@ from hive.api.memories.succession import (
     replaced_by,
     successor,
 )
-from hive.api.relocated import follow_key
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, OnConflict
 from hive.memory.deltas.bodies import Content
-from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
 from hive.memory.reissue import first_signed_ms
 from hive.node.concurrency.pacing import paced_map
-from hive.policy.decisions import ALLOW
-from hive.trust.capability import SUPERSEDE
 from hive.trust.records import chain_digest
 from hive.wire.ids import DeltaId
 
@@ -126,7 +122,7 @@ class Batch:
             unkeyed = [put for put in puts if put.draft and put.content.key is None]
             if self._once and unkeyed:
                 stored = await self._recent([put.content for put in unkeyed])
-                await self._drop_repeats(unkeyed, stored | self._queued())
+                await self._drop_repeats(unkeyed, stored | queued_statements(call, self._namespace))
             if self._ordered:
                 self._ordered.require_may_put((x.content, x.draft) for x in puts if x.draft)
                 if left := [put for put in puts if put.draft and put.content.key is None]:
@@ -174,17 +170,6 @@ class Batch:
         items = {put.content.key: put.item for put in puts if put.content.key is not None}
         plain = [k for k, x in items.items() if not (x.get("if_absent") or x.get("if_version"))]
         return ordered_write(self._call, self._namespace, list(items), plain)
-
-    def _queued(self) -> dict[Statement, Held]:
-        """The agent's memories that wait in the outbox."""
-        call = self._call
-        return {
-            statement_of(each.content, signed.parents): each.held
-            for each in call.memories.writes.values()
-            if each.content and each.write.namespace == self._namespace and not each.write.refusal
-            for draft in [Draft(Kind(each.write.kind), each.body, each.write.parents)]
-            for signed in [call.node.writes.as_signed(draft, self._namespace)]
-        }
 
     def _with_condition(self, draft: Draft, item: Item) -> Draft:
         """Keeps a put's condition with its draft, in case that has to wait for approval."""
@@ -242,20 +227,15 @@ class Batch:
 
     @cached_property
     def _is_offline(self) -> bool:
-        return is_offline(self._call, self._namespace)
+        return outbox.is_offline(self._call, self._namespace)
 
     async def _keep_unchanged(self, put: Put, life: Life) -> None:
-        """Queues a put that equals the stored value, because the key may have changed elsewhere."""
-        call, current = self._call, current_in(self._call, life)
-        if current is None or put.id in call.memories.writes:
-            return
-        may_replace = call.allows(SUPERSEDE, self._namespace) and not put.item.get("if_absent")
-        may_replace &= decide(call, Kind.SUPERSEDE, self._namespace).effect == ALLOW
-        if call.may_queue and may_replace:
+        call = self._call
+        current = current_in(call, life)
+        if_absent = put.item.get("if_absent", False)
+        if current and repeat_or_warn(call, self._namespace, put.id, if_absent=if_absent):
             put.draft = await successor(call, life, current, put.content, put.parents)
             put.replaces = current.delta.id
-        elif STALE_WARNING not in call.warnings:
-            call.warnings.append(STALE_WARNING)
 
     async def _apply_key(self, put: Put, key: str, life: Life) -> None:
         ordered, own = self._ordered, current_in(self._call, life)
@@ -291,7 +271,7 @@ class Batch:
         """The value that a condition tests: the one that `get` returns, anywhere in a project."""
         if self._ordered:
             return current
-        return await follow_key(self._call, self._namespace, key, current)
+        return await projects.follow_key(self._call, self._namespace, key, current)
 
     async def _drop_repeats(self, puts: Sequence[Put], stored: dict[Statement, Held]) -> None:
         """A stored memory counts only while it is the current version."""

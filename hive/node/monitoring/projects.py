@@ -8,7 +8,7 @@ from typing import Final
 from hive.memory.sharing import State, pause_cause, pause_remedy, project_in, state_of
 from hive.node.assembly.parts import NodeParts
 from hive.node.captures.capture_failures import FOLDER, failures
-from hive.node.projects.aliases import alias_notice, hidden_namespaces, real_namespace
+from hive.node.namespace_aliases import alias_notice, hidden_namespaces, real_namespace
 from hive.node.projects.bindings import facts_of
 from hive.node.reporting.findings import Code, Finding
 

@@ -61,7 +61,8 @@ class OutboxReader(MemoryReader):
         self._trees = trees
         self._replaced_from = replaced_from
         self._is_left_behind = is_left_behind
-        self._outbox, self.outdated = node.outbox, node.outbox.changed
+        self._outbox = node.outbox
+        self._changed = node.outbox.changed
         entries = node.outbox.entries.values()
         is_retired = node.facades.access.policies.is_retired  # before the outbox has erased them
         self.writes = {
@@ -76,6 +77,10 @@ class OutboxReader(MemoryReader):
             for target in each.body.targets
         }
         self._families = Families(node.lives, node.own.org, self.writes.values(), self.forgets)
+
+    @property
+    def is_outdated(self) -> bool:
+        return self._changed.is_set()
 
     # One memory.
 

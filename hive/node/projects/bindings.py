@@ -8,7 +8,7 @@ from typing import Protocol
 from hive.memory.projects import Project
 from hive.memory.sharing import Facts, project_in
 from hive.node.facades.all import Facades
-from hive.node.projects.former_trees import former_trees
+from hive.node.former_trees import former_trees
 from hive.node.projects.project_table import ProjectEntry
 from hive.node.projects.projects import Projects
 from hive.node.runtime.first_catch_up import FirstCatchUp

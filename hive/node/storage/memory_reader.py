@@ -63,6 +63,11 @@ class MemoryReader:
         self.forgets: Mapping[bytes, Queued] = {}
         """The queued forgets by target."""
 
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the queued writes have changed since this reader was made."""
+        return False
+
     def get(self, id: DeltaId) -> Held | None:
         """A stored or queued delta, without its proof."""
         held = self._node.store.delta_to_show(id)

@@ -107,6 +107,13 @@ class Queued:
         return hlc_wall_ms(self.held.delta.header.hlc)
 
     @property
+    def state(self) -> str:
+        """`queued`, `awaiting_approval` or `refused`."""
+        if self.write.refusal:
+            return "refused"
+        return "awaiting_approval" if self.write.action else "queued"
+
+    @property
     def is_forget(self) -> bool:
         return self.write.kind == Kind.FORGET
 

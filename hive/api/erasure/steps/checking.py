@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from hive.api import outbox
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import forgetting
 from hive.api.erasure.copies import takes_forgets
@@ -58,7 +59,7 @@ async def check(call: Call, plan: Plan, *, dry_run: bool) -> None:
 
 def _fate_of(call: Call, selection: Selection, held: Held) -> Fate:
     namespace = held.delta.header.namespace
-    if held.delta.id in call.node.outbox.entries:
+    if outbox.is_queued(call.node, held.delta.id):
         return Fate.DISCARD_QUEUED
     if queued_forget_of(call, held):
         return Fate.ALREADY_QUEUED

@@ -6,10 +6,10 @@ from contextlib import aclosing
 
 import trio
 
+from hive.api import projects
 from hive.api.calls.arguments import ITEM_COUNT_MAX
 from hive.api.calls.call import Call
 from hive.api.erasure.backlog import index_backlog
-from hive.api.erasure.copies import left_behind, without_uncopied
 from hive.api.erasure.filtering import GRAPH_KINDS, ForgetFilter
 from hive.api.erasure.former_names import require_nothing_left
 from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
@@ -17,7 +17,8 @@ from hive.api.erasure.rights import may_forget
 from hive.api.erasure.selection import match_of
 from hive.api.erasure.steps.plan import Selection
 from hive.api.erasure.steps.related import forgettable_reader
-from hive.api.memories.scoping import present_name
+from hive.api.projects.erasure import write_due_copies
+from hive.api.projects.withdrawals import left_behind, without_uncopied
 from hive.errors import StateError
 from hive.memory.deltas.log import Held
 from hive.memory.queries.filters import RecallFilter
@@ -36,7 +37,7 @@ class Matching:
         self._contains = contains
         self._links = links
         self._filter = ForgetFilter(call, prefix, wanted, contains, bool(links))
-        self._present = present_name(call, prefix)
+        self._present = projects.present_name(call, prefix)
         self._selection = Selection(Leftovers(call))
         self.skipped_count = 0
         """The matches that the agent may not forget."""
@@ -57,7 +58,7 @@ class Matching:
                 "(`links=false`)",
             )
         self._selection.pending_writes = await self._filter.pending_writes()
-        await call.node.relocator.try_catch_up()  # a withdrawal must not take a memory's only copy
+        await write_due_copies(call)
 
     async def select(self, *, dry_run: bool) -> Selection:
         call = self._call

@@ -8,11 +8,11 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from hive.api.erasure.leftovers import Leftovers
+from hive.api.outbox import Queued
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, OnConflict
 from hive.memory.deltas.log import Held
 from hive.policy.actions import Action
-from hive.protocol.policy.queued_writes import Queued
 from hive.wire.ids import DeltaId
 
 

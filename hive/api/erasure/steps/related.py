@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from hive.api import outbox
 from hive.api.calls.call import Call
 from hive.api.cut_off.lookup import with_cut_off_relatives
 from hive.api.erasure.copies import with_copies
@@ -23,7 +24,6 @@ from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.actions import Action
-from hive.protocol.policy.queued_writes import Queued
 from hive.trust.capability import FORGET_ANY
 
 
@@ -55,10 +55,10 @@ def forgettable_reader(call: Call) -> MemoryReader:
     """`Call.memories`, with the queued writes of other agents that this one may forget."""
     seen = call.memories.writes
 
-    def is_reached(queued: Queued) -> bool:
+    def is_reached(queued: outbox.Queued) -> bool:
         return queued.id in seen or call.allows(FORGET_ANY, queued.write.namespace)
 
-    return call.with_queued(is_reached) or call.memories
+    return outbox.reader(call, is_reached) or call.memories
 
 
 async def _queued_writes(call: Call, selection: Selection, entries: Sequence[Held]) -> list[Held]:

@@ -10,9 +10,9 @@ from collections.abc import Sequence
 
 import trio
 
+from hive.api import outbox, projects
 from hive.api.calls.admission import decide, require_repeatable
 from hive.api.calls.call import Call
-from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.results import Memory
 from hive.api.coordination.ordered_keys import OrderedKeys, require_immediate
 from hive.api.cut_off.lookup import cut_off_with_key, find_to_forget
@@ -25,7 +25,7 @@ from hive.api.erasure.rights import forgettable
 from hive.api.erasure.steps.plan import Selection
 from hive.api.lookup import current_in, lives_by_key, require_value
 from hive.api.memories.batch_reader import live_memories
-from hive.api.relocated import find_relocated, follow_key
+from hive.api.projects.erasure import own_successor, with_key_elsewhere
 from hive.errors import NotFound
 from hive.memory.deltas.authoring import OnConflict
 from hive.memory.deltas.delta import Kind
@@ -66,9 +66,9 @@ async def add_versions(call: Call, selection: Selection) -> None:
 async def _find(call: Call, id: str) -> Held:
     await trio.lowlevel.checkpoint()
     try:
-        held = call.node.relocator.returns.own_successor(find_to_forget(call, id))
+        held = own_successor(call, find_to_forget(call, id))
     except NotFound:
-        return await find_relocated(call, id)
+        return await projects.find(call, id)
     was_copied_without_link(call, held)
     return held
 
@@ -81,14 +81,14 @@ async def select_key(
     (life,) = await lives_by_key(call, namespace, [key], whole=True)
     current = ordered.current(key) if ordered else current_in(call, life)
     if if_version is not None and not call.earlier.ids:
-        newest = current if ordered else await follow_key(call, namespace, key, current)
+        newest = current if ordered else await projects.follow_key(call, namespace, key, current)
         await require_value(call, key, newest, if_version)
     shown = live_memories(call, [current] if current else [], {})
     entries = forgettable(call, await _entries_with_key(call, namespace, key, life))
     selection = Selection(Leftovers(call), entries, keys={(namespace, key)})
     selection.on_conflict = OnConflict.FAIL if if_version else OnConflict.DEFAULT
-    if not (ordered or entries) and is_offline(call, namespace):
-        call.warnings.append(STALE_WARNING)
+    if not (ordered or entries) and outbox.is_offline(call, namespace):
+        call.warnings.append(outbox.STALE_WARNING)
     is_newer_value = call.earlier.ids and current is not None
     if ordered and not is_newer_value:
         _add_removal(call, ordered, namespace, key, selection)
@@ -98,8 +98,8 @@ async def select_key(
 async def _entries_with_key(call: Call, namespace: str, key: str, life: Life) -> list[Held]:
     versions = list(filter(None, await paced_map(call.get, life.stored_ids)))
     versions += await cut_off_with_key(call, namespace, key)
-    if not versions and call.node.relocator.covers(namespace):
-        elsewhere = await call.node.relocator.finder().with_key_elsewhere(namespace, key)
+    if not versions:
+        elsewhere = await with_key_elsewhere(call, namespace, key)
         for held in filter(None, map(call.get, elsewhere)):
             versions += await stored_versions(call, held)
     # An adapter's namespace is no scope. An item there can have parts without a head.

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hive.api import outbox
 from hive.api.calls.call import Call
 from hive.api.calls.results import Written
 from hive.api.erasure.copies import write_forget
 from hive.api.erasure.passages import record_passages
 from hive.api.erasure.steps.plan import Fate, Plan
+from hive.api.outbox.erasure import discard_queued, require_room
 from hive.errors import Refused
 from hive.memory.deltas.authoring import Draft
 from hive.node import clocks
 from hive.node.concurrency.pacing import paced_map
-from hive.node.outbox.sender import OFFLINE_REFUSALS
 from hive.protocol.refusals import APPROVAL_REQUIRED
 
 
@@ -27,7 +28,7 @@ async def write(call: Call, plan: Plan) -> list[Written]:
     call.queued |= plan.queued_forgets
     async with plan.selection.removal:
         forgets, awaiting_approval = await _write_forgets(call, plan.drafts)
-        await node.outbox.discard([held.delta.id for held in plan.having(Fate.DISCARD_QUEUED)])
+        await discard_queued(node, [held.delta.id for held in plan.having(Fate.DISCARD_QUEUED)])
         if own_copies := plan.own_copies:
             await node.kinds.abandoned.erase(own_copies)
         if awaiting_approval:
@@ -69,12 +70,10 @@ async def _outages_first(
     writable = await paced_map(lambda placed: _is_writable(call, placed[0]), drafts)
     blocked = [placed for placed, is_open in zip(drafts, writable, strict=True) if not is_open]
     if blocked and call.may_queue:
-        bodies = [draft.body.to_body() for _, draft in blocked]
-        call.node.outbox.require_room(bodies, are_forgets=True)
+        require_room(call.node, [draft for _, draft in blocked])
     return [drafts[at] for at in sorted(range(len(drafts)), key=writable.__getitem__)]
 
 
 def _is_writable(call: Call, namespace: str) -> bool:
-    refusal = call.node.writes.refusal(call.agent, namespace)
-    is_offline = refusal and refusal.reason.code in OFFLINE_REFUSALS
+    is_offline = outbox.outage_refusal(call, namespace) is not None
     return not is_offline and call.node.access.gate.has_lease(namespace, clocks.read())

@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from hive.memory.sharing import have_same_bindings, reconcile, stop_first
-from hive.node.projects.former_trees import FORMER_TREES_META, encode_trees, parse_trees
+from hive.node.former_trees import FORMER_TREES_META, encode_trees, parse_trees
 from hive.node.projects.off_periods import shared_times
 from hive.node.projects.project_table import ProjectEntry, decode_entries, merged
 from hive.node.projects.projects import META, is_used

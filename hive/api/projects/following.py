@@ -8,20 +8,18 @@ id. An update by the first id then changes the copy. After a stop, either id lea
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
+from hive.api import outbox
 from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import PREFIX_MATCH_COUNT_MAX, Call
+from hive.api.projects.namespaces import is_paused
 from hive.errors import NotFound
 from hive.memory.deltas.log import Held, State
 from hive.memory.sharing import Role
-from hive.node.concurrency.pacing import paced_map
 from hive.node.projects.copies import Copies
-from hive.node.projects.layouts import Layout
 from hive.wire.ids import DeltaId
 
 
-async def copies_of(call: Call, held: Held) -> Copies | None:
+async def _copies_of(call: Call, held: Held) -> Copies | None:
     """None unless a project of this node has the entry in several namespaces."""
     relocator = call.node.relocator
     if not relocator.covers(held.delta.header.namespace):
@@ -30,7 +28,7 @@ async def copies_of(call: Call, held: Held) -> Copies | None:
     return copies if copies.is_spread else None
 
 
-async def find_relocated(call: Call, id: str) -> Held:
+async def find(call: Call, id: str) -> Held:
     """`Call.find`, for the entry that stands for the id where its memory now is.
 
     The result may lack its proof, so it cannot be exported.
@@ -40,10 +38,10 @@ async def find_relocated(call: Call, id: str) -> Held:
         named = call.node.relocator.returns.own_successor(found)
     except NotFound:
         original = _find_unseen(call, id)
-        if original is None or not _is_reachable(call, found := await follow(call, original)):
+        if original is None or not _is_reachable(call, found := await _follow(call, original)):
             raise
         return found
-    return await follow(call, named)
+    return await _follow(call, named)
 
 
 def _restored(call: Call, held: Held) -> Held:
@@ -60,19 +58,22 @@ def _find_unseen(call: Call, id: str) -> Held | None:
         return None
     digits = digits_of(id)
     octets = DeltaId(bytes.fromhex(digits[: len(digits) // 2 * 2]))
-    known = [*store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX), *call.node.outbox.entries]
+    known = [
+        *store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX),
+        *outbox.queued_writes(call.node),
+    ]
     named = dict(store.restored_pairs(PREFIX_MATCH_COUNT_MAX, (octets, DeltaId(b""))))
     named.update(zip(known, known, strict=True))
     found = [entry for name, entry in named.items() if name.hex().startswith(digits)]
     return call.node.relocator.finder().get(found[0]) if len(found) == 1 else None
 
 
-async def follow(call: Call, named: Held) -> Held:
+async def _follow(call: Call, named: Held) -> Held:
     """The copy of an entry in its memory's present namespace, or else the current version there.
 
     Raises `NotFound` if the memory has ended in another namespace.
     """
-    if (copies := await copies_of(call, named)) is None:
+    if (copies := await _copies_of(call, named)) is None:
         return named
     memory = copies.memory
     namespace = named.delta.header.namespace
@@ -125,20 +126,15 @@ async def follow_key(call: Call, namespace: str, key: str, current: Held | None)
     if (start := current or next(filter(None, elsewhere), None)) is None:
         return None
     copies = await finder.of(start)
-    if not (copies.is_spread or _is_paused(copies.layout, start.delta.header.namespace)):
+    if not (copies.is_spread or is_paused(copies.layout, start.delta.header.namespace)):
         return current
     newest = copies.current
     return newest and (call.get(newest.delta.id) or current)
 
 
-def _is_paused(layout: Layout | None, namespace: str) -> bool:
-    """Whether hosts read the person's memories there, which have no private copies yet."""
-    return layout is not None and layout.role_of(namespace) is Role.PAUSED
-
-
 async def has_current_value(call: Call, memory: Held, id: str) -> bool | None:
     """Whether an id names a relocated memory's current value; None for any other memory."""
-    if (copies := await copies_of(call, memory)) is None:
+    if (copies := await _copies_of(call, memory)) is None:
         return None
     return any(
         name.hex().startswith(digits_of(id))
@@ -146,6 +142,17 @@ async def has_current_value(call: Call, memory: Held, id: str) -> bool | None:
         if copies.memory.is_current(version.id)
         for name in (version.id, *version.origins)
     )
+
+
+async def history(call: Call, memory: Held) -> list[DeltaId] | None:
+    """A relocated memory's readable versions, newest first; None for any other memory.
+
+    A call with `scope_id` also gets None, because it sees only its own scope.
+    """
+    copies = await _copies_of(call, memory)
+    if copies is None or call.scope.has_scope_id:
+        return None
+    return [version.id for _, version in reversed(copies.memory.history()) if call.get(version.id)]
 
 
 async def to_change(call: Call, held: Held) -> Held:
@@ -157,36 +164,11 @@ async def to_change(call: Call, held: Held) -> Held:
     known = relocator.layouts
     await relocator.follow_bindings()
     if relocator.layouts != known:  # another machine has just started or stopped sharing
-        held = await follow(call, held)
+        held = await _follow(call, held)
     namespace = held.delta.header.namespace
     if relocator.is_closed(namespace):
         layout = relocator.closed_to(namespace, call.scope.naming)
         private = layout.private if layout else None
         if private and call.may_read(private.home) and await relocator.make_private(held, private):
-            return await follow(call, held)
+            return await _follow(call, held)
     return held
-
-
-def unless_paused(call: Call, namespace: str) -> str:
-    """Where a statement about an entry goes by default: beside it, unless sharing is paused."""
-    relocator = call.node.relocator
-    layout = relocator.closed_to(namespace) if relocator.is_closed(namespace) else None
-    return layout.in_home(namespace) if layout and _is_paused(layout, namespace) else namespace
-
-
-async def all_copies(call: Call, entries: Sequence[Held]) -> list[Copies]:
-    """Like `copies_of` for an erasure, which must also work on a node that lacks the project."""
-    node = call.node
-    if not (node.relocator.layouts or node.store.restored_pairs(1)):
-        return []
-    finder = node.relocator.finder()
-    found: list[Copies] = []
-    seen: set[bytes] = set()
-    for held, is_candidate in zip(
-        entries, await paced_map(finder.may_have_copies, entries), strict=True
-    ):
-        if is_candidate and held.delta.id not in seen:
-            copies = await finder.of(held)
-            seen.update(copies.deltas)
-            found += [copies] if copies.is_spread else []
-    return found

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from hive.api import outbox
 from hive.memory.erasure.terms import Term
 from hive.node.inventory.items import ErasedNames
 from hive.node.node import Node
@@ -48,6 +49,6 @@ def _is_needed(node: Node, entry: ProjectEntry) -> bool:
     was_off = entry.switch.is_off or entry.switch.off_periods
     if entry.needs_announcing or entry.sharing.was_bound or was_off:
         return True
-    queued = (each.write.namespace for each in node.outbox.entries.values())
+    queued = (each.write.namespace for each in outbox.queued_writes(node).values())
     names = {entry.name, *entry.sharing.other_names, *entry.sharing.read_names}
     return any(names.intersection(each.split("/")) for each in (*node.store.namespaces(), *queued))

@@ -1,8 +1,8 @@
-"""Finds the copies of a relocated memory or link about which something may have been said."""
+"""Tells reads which entries are copies: those to leave out, and those whose evidence counts."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from functools import partial
 from itertools import chain
 from typing import NamedTuple
@@ -12,7 +12,7 @@ from hive.memory.deltas.log import Held
 from hive.node.concurrency.pacing import paced_map
 from hive.node.runtime.followers.backlog import Need
 from hive.trust.capability import covers_namespace
-from hive.wire.ids import DeltaId, RecordId
+from hive.wire.ids import DeltaId
 
 
 class OtherCopies(NamedTuple):
@@ -30,8 +30,36 @@ class OtherCopies(NamedTuple):
         return [*stored, *self.absent_ids]
 
 
+def has_copies(call: Call, namespace: str | None = None) -> bool:
+    """Whether a project has several namespaces: the project of `namespace`, or else any."""
+    relocator = call.node.relocator
+    return bool(relocator.layouts) if namespace is None else relocator.covers(namespace)
+
+
+def hidden_copies(
+    call: Call, namespaces: Container[str], *, of_links: bool = False
+) -> frozenset[bytes]:
+    """The ids that a read of these namespaces leaves out, so that it shows each memory once."""
+    return call.node.relocator.hidden_in(namespaces, memories=not of_links)
+
+
+def is_hidden_copy(call: Call, id: bytes) -> bool:
+    """Whether the caller may read another copy of this entry, which is shown in its place."""
+    beside = call.node.relocator.hidden_beside(id)
+    return bool(beside) and call.may_read(beside)
+
+
+async def after_write(call: Call) -> None:
+    """Lets the next read leave out the copies that the call's writes have replaced."""
+    if has_copies(call) and (call.stored or call.queued):
+        await call.node.relocator.after_write([*call.stored, *call.queued])
+
+
 async def other_copies(call: Call, entries: Sequence[Held], need: Need) -> dict[bytes, OtherCopies]:
-    """By the entry's id. The caller checks who may read what was said there."""
+    """The copies of each entry that may have disputes, confirmations or citations, by its id.
+
+    The handler checks who may read those.
+    """
     node = call.node
     relocator = node.relocator
     found: dict[bytes, OtherCopies] = {}
@@ -50,13 +78,6 @@ async def other_copies(call: Call, entries: Sequence[Held], need: Need) -> dict[
             if earlier := await relocator.returns.earlier_versions(version):
                 found.setdefault(held.delta.id, others).stored.extend(earlier)
     return found
-
-
-def is_contested(call: Call, id: str) -> bool:
-    """Whether several organisations claim to have copied an original that this node lacks."""
-    store = call.node.store
-    copies = filter(None, map(store.delta, store.reissues_of(DeltaId(bytes.fromhex(id)))))
-    return len({call.node.trust.org_of(RecordId(held.delta.header.leaf)) for held in copies}) > 1
 
 
 def _in_projects(call: Call, entries: Sequence[Held]) -> list[Held]:

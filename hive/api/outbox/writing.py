@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, Protocol
 
-from hive.api.calls.admission import Writer
-from hive.api.calls.operation import Operation
 from hive.errors import ConfigError, QuorumNotMet, Refused
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import PARENT_COUNT_MAX, Kind
-from hive.memory.durability import LOCAL
-from hive.node.issuer.own_machines import personal_namespace
 from hive.node.memories.admission import error_of
 from hive.node.node import Node
 from hive.node.outbox.sender import OFFLINE_REFUSALS, named_by
@@ -19,6 +15,7 @@ from hive.policy.regions import admits
 from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.refusals import OUTSIDE_POLICY_REGIONS, Refusal
 from hive.trust.records import chain_digest
+from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, Inception
 
 QUEUED_WARNING: Final = (
@@ -30,48 +27,13 @@ STALE_WARNING: Final = (
 _ORIGIN_PARENT_COUNT: Final = 2
 
 
-class OutboxUse(NamedTuple):
-    """How one call uses the outbox."""
+class _Call(Protocol):
+    """What a write uses of a `Call`."""
 
-    is_visible: bool = False
-    may_queue: bool = False
-    shows_all: bool = False
-    """The operator sees every agent's queued writes. A new version builds only on its author's."""
-    is_asked: bool = False
-    """The call itself chose the outbox, and not the node's setting."""
+    node: Node
 
-    @classmethod
-    def of(cls, node: Node, operation: Operation, arguments: dict[str, Any]) -> OutboxUse:
-        """Takes `queue` out of the arguments. A call that asks for replicas is never queued."""
-        queue = arguments.pop("queue", None)
-        if not operation.is_write:
-            return cls(is_visible=True, shows_all=True)
-        wants_replicas = arguments.get("durability", "") not in ("", LOCAL)
-        if queue and wants_replicas:
-            hint = "a queued write is on this node only: leave one of them out"
-            raise ConfigError("`queue` and `durability` exclude each other", hint=hint)
-        may_queue = (node.settings.outbox and not wants_replicas) if queue is None else queue
-        may_queue = may_queue and not node.pool  # only this node would have the write
-        is_forget = operation.destructive and bool(node.outbox.entries)
-        return cls(may_queue or is_forget, may_queue, is_forget, bool(queue))
-
-
-NO_OUTBOX: Final = OutboxUse()
-
-
-def has_pooled_outbox(node: Node) -> bool:
-    """Whether agents see each other's queued writes, as on a person's further machine.
-
-    That queues every write while the first machine is off, and all its agents work for one person.
-    """
-    own = node.trust.chain_of(node.own.record)
-    return own is not None and bool(personal_namespace(own.capabilities))
-
-
-def only_awaits_connection(node: Node, queued: Queued) -> bool:
-    """False for a refused write, and for one that a known policy could refuse or hold."""
-    policies = node.access.policies.of(queued.write.namespace).active.policies
-    return state_of(queued) == "queued" and not policies
+    @property
+    def chain(self) -> Chain: ...
 
 
 def refusal_warnings(node: Node, author: Inception | None) -> list[str]:
@@ -85,20 +47,23 @@ def refusal_warnings(node: Node, author: Inception | None) -> list[str]:
     ]
 
 
-async def write_or_queue(
-    call: Writer,
+async def write(
+    call: _Call,
     namespace: str,
     drafts: Sequence[Draft],
-    write: Callable[[], Awaitable[tuple[DeltaId, ...]]],
+    store: Callable[[], Awaitable[tuple[DeltaId, ...]]],
     before_queueing: Callable[[Sequence[DeltaId]], Awaitable[None]] | None,
 ) -> tuple[tuple[DeltaId, ...], tuple[Queued, ...]]:
-    """Returns the ids of the drafts, and their entries in the outbox if they were queued."""
+    """Runs `store`, or queues the drafts if the node is offline or they must follow queued ones.
+
+    Returns their ids, and their entries in the outbox if they were queued.
+    """
     node, agent = call.node, call.chain
     if not _must_follow(node, agent.identity, namespace, drafts):
         log = chain_digest(agent.identity, node.own.inception, namespace)
         head = node.store.head(log)
         try:
-            return await write(), ()
+            return await store(), ()
         except (Refused, QuorumNotMet) as error:
             if isinstance(error, Refused) and error.reason not in OFFLINE_REFUSALS:
                 raise
@@ -114,13 +79,13 @@ async def write_or_queue(
     return tuple(each.id for each in queued), queued
 
 
-def is_offline(call: Writer, namespace: str) -> bool:
+def is_offline(call: _Call, namespace: str) -> bool:
     """Whether a write would have to wait, so that the node may have missed other nodes' changes."""
     is_refused = outage_refusal(call, namespace) is not None
     return is_refused or _has_queued(call.node, call.chain.identity, namespace)
 
 
-def outage_refusal(call: Writer, namespace: str) -> Refusal | None:
+def outage_refusal(call: _Call, namespace: str) -> Refusal | None:
     """The refusal that a write would get now because the node is out of contact."""
     refusal = call.node.writes.refusal(call.chain.identity, namespace)
     return refusal if refusal and refusal.reason.code in OFFLINE_REFUSALS else None
@@ -137,12 +102,6 @@ def _must_follow(node: Node, author: Inception, namespace: str, drafts: Sequence
 
 def _has_queued(node: Node, author: Inception, namespace: str) -> bool:
     return any(
-        (x.write.author, x.write.namespace) == (author, namespace) and state_of(x) == "queued"
+        (x.write.author, x.write.namespace) == (author, namespace) and x.state == "queued"
         for x in node.outbox.entries.values()
     )
-
-
-def state_of(queued: Queued) -> str:
-    if queued.write.refusal:
-        return "refused"
-    return "awaiting_approval" if queued.write.action else "queued"
