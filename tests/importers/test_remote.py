@@ -154,7 +154,7 @@ def test_an_export_returns_to_its_namespaces_or_is_refused(served, words):
 
 def test_an_agent_is_told_of_no_copy_that_it_may_not_read(served, monkeypatch):
     text, project = "Ann Weller is treated for diabetes.", ["home/earlier", "home/present"]
-    monkeypatch.setattr("hive.api.erasure.similar.project_counterparts", lambda *_: project)
+    monkeypatch.setattr("hive.api.projects.names_in_project", lambda *_: project)
     grant = {"prefix": "home/present", "actions": ["recall", "remember", "forget_own"]}
     served.operator.agent_issue(name="clerk", capabilities=[grant])
     _, readable = (served.operator.remember(text, namespace=name)["id"] for name in project)
@@ -167,7 +167,7 @@ def test_an_agent_is_told_of_no_copy_that_it_may_not_read(served, monkeypatch):
 def test_an_agent_cannot_confirm_a_text_that_was_erased_where_it_may_not_read(served, monkeypatch):
     text = "Ann Weller is treated for asthma."
     project = ["home/before", "home/now"]
-    monkeypatch.setattr("hive.api.erasure.import_check.project_counterparts", lambda *_: project)
+    monkeypatch.setattr("hive.api.projects.names_in_project", lambda *_: project)
     grant = {"prefix": "home/now", "actions": ["recall", "remember"]}
     served.operator.agent_issue(name="guesser", capabilities=[grant])
     served.operator.forget([served.operator.remember(text, namespace="home/before")["id"]])
