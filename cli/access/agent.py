@@ -252,6 +252,19 @@ def renew(session: Session, name: str) -> None:
     session.emit(made, _shown([made]))
 
 
+@command("set-namespace", example="hive agent set-namespace scribe acme/research")
+@click.argument("name", type=NAMESPACE)
+@click.argument("namespace", type=NAMESPACE)
+def set_namespace(session: Session, name: str, namespace: str) -> None:
+    """Confirm or change the default namespace of a restricted agent.
+
+    Its memories stay where they are.
+    """
+    chosen = session.call("agent_set_namespace", name=name, namespace=namespace)
+    readers = ", which other organisations get too" if chosen["shared"] else ""
+    session.emit(chosen, f"The default namespace of {name} is {chosen['namespace']}{readers}.")
+
+
 def _shown(agents: list[dict[str, Any]]) -> str:
     rows = []
     for each in agents:
@@ -283,5 +296,5 @@ def _state(agent: dict[str, Any]) -> str:
     )
 
 
-for _command in (issue, issue_many, join, keygen, list_, renew, reset_position):
+for _command in (issue, issue_many, join, keygen, list_, renew, reset_position, set_namespace):
     agent.add_command(_command)

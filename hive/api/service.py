@@ -47,10 +47,12 @@ from hive.errors import (
     NotPermitted,
     Refused,
     StateError,
+    StoreError,
 )
 from hive.memory.stored_text import plain
 from hive.node import clocks
 from hive.node.concurrency import turns
+from hive.node.config import NodeConfig
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
 from hive.node.credentials.tokens import token_hash
@@ -154,6 +156,18 @@ class Api:
         agents = self.node.agents
         if acting := caller.agent or agents.find(agent or self.node.settings.agent):
             await agents.use(acting)
+            await self._record_default(acting, caller.forwarder_settings or self.node.settings)
+
+    async def _record_default(self, agent: Inception, settings: NodeConfig) -> None:
+        """For an agent that a workload created, or that no longer fits the `namespace` setting."""
+        node = self.node
+        record = node.agents.record_of(agent)
+        if record and (chain := node.trust.chain_of(record)):
+            try:
+                rights = [(agent, chain.capabilities)]
+                await node.kinds.default_namespaces.record(rights, settings.namespace)
+            except StoreError as error:  # reads go on, and the next call tries again
+                node.log.write("error", "default_namespace_not_stored", reason=str(error))
 
     def as_agent(self, name: str) -> Caller:
         """For an operator who restricts itself to one agent; "" is the default agent."""

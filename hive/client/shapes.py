@@ -162,6 +162,7 @@ class DestinationOptions(Place, total=False):
     write_count: int
     body_bytes: int
     kinds: Sequence[Literal["memory", "link", "entity"]]
+    confirmed: bool
 
 
 class Destination(TypedDict):

@@ -39,7 +39,7 @@ class Destination:
     def __init__(
         self, client: Caller, marks: Marks, scope: Scope, namespace: str | None, agent: str | None
     ) -> None:
-        found = client.call("destination", namespace=namespace, agent=agent)
+        found = client.call("destination", namespace=namespace, agent=agent, confirmed=True)
         self.namespace: str = found["namespace"]
         self.history = History(client, found)
         self.target = target_of(found, self.history, marks)

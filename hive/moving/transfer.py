@@ -55,7 +55,7 @@ from hive.node.standbys.kinds.moved_agents import MovedAgent, MovedAgents
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace
 from hive.trust.revocation import COMPROMISED, RETIRED
-from hive.wire.ids import RecordId
+from hive.wire.ids import Inception, RecordId
 
 AGENT_HOURS: Final = 24
 ORIGINALS_COUNT_MAX: Final = 16_384
@@ -128,6 +128,7 @@ async def transfer(
                 for each in plan.survey["agents"]
                 if each["name"] in plan.agents
             }
+            await _carry_defaults(old, new, plan, agents)
             plan.unsent_count = len(new.outbox.entries)
             kept = [*meta_that_is(old.store, Move.KEPT), copier.erasures.holders_left_behind()]
             kept += await grant_succession(old)
@@ -300,6 +301,19 @@ async def _issue_agents(new: Node, plan: Plan) -> None:
         made = new.agents.signed(each["name"]) if is_ended else None
         if made and not new.records.is_revoked(made.id):
             await revoke(new, made.record.inception.hex(), COMPROMISED, is_dry_run=False)
+
+
+async def _carry_defaults(old: Node, new: Node, plan: Plan, agents: Mapping[str, str]) -> None:
+    """The agents' derived defaults, under their new names. They replace those of the reissue."""
+    moved = {}
+    for old_agent, new_agent in agents.items():
+        if default := old.kinds.default_namespaces.stored(bytes.fromhex(old_agent)):
+            namespace = plan.namespace(default.namespace)
+            signed = new.agents.newest_record(Inception(bytes.fromhex(new_agent)))
+            rights = signed.record.capabilities if signed else ()
+            if any(covers_namespace(right.prefix, namespace) for right in rights):
+                moved[bytes.fromhex(new_agent)] = default._replace(namespace=namespace)
+    await new.kinds.default_namespaces.save(moved)
 
 
 def _moved_agents(old: Node, plan: Plan, agents: Mapping[str, str]) -> list[PutMeta]:

@@ -37,6 +37,7 @@ from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.standbys.agents.identities import SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles
+from hive.node.standbys.kinds.default_namespaces import may_write_in
 from hive.node.trust import signing
 from hive.protocol.refusals import STORE_FAILED, STORE_FULL
 from hive.store.errors import DiskFull
@@ -45,7 +46,9 @@ from hive.trust.capability import (
     CAPABILITY_COUNT_MAX,
     DEFAULT_ACTIONS,
     FOREVER_MS,
+    RECALL,
     Capability,
+    any_covers_namespace,
     covers_namespace,
     default_prefix,
     without_assertions,
@@ -237,6 +240,7 @@ async def issue_agents(
     wanted = await paced_map(lambda item: NewAgent(item[0], _wanted(node, item[1]), hours), items)
     await node.standbys.settled()
     made = await node.agents.create(wanted)
+    await record_defaults(node, [signed.record for signed in made])
     await publish_agents(node)
     return made
 
@@ -286,6 +290,7 @@ async def issue_for_client(
     new = NewAgent(name, rights, hours, key=key, next_key_digest=next_digest, custody_class=CLIENT)
     await node.standbys.settled()
     (made,) = await node.agents.create([new])
+    await record_defaults(node, [made.record])
     await publish_agents(node)
     return agent_view(node, name, made)
 
@@ -327,6 +332,7 @@ async def _issue_with_file(
     node.signers.refresh()
     await admit_own(node, [made.to_bytes()])
     make_default(node, made.record)
+    await record_defaults(node, [made.record])
     if not node.signers.is_fast(key):
         await open_session(node, name)
     return agent_view(node, name, made)
@@ -356,6 +362,33 @@ def make_default(node: Node, made: AgentRecord) -> None:
         for each in (node.settings, kept)
     )
     config.write(node.home.config_file, kept)
+
+
+async def record_defaults(node: Node, made: Sequence[AgentRecord]) -> None:
+    rights = [(record.inception, record.capabilities) for record in made]
+    await node.kinds.default_namespaces.record(rights, node.settings.namespace)
+
+
+async def set_namespace(node: Node, name: str, given: str) -> View:
+    """Confirms or changes a derived default namespace."""
+    require_namespace(namespace := real_namespace(node, given))
+    await node.standbys.settled()
+    agent = node.agents.find(name)
+    if agent is None or (signed := node.agents.newest_record(agent)) is None:
+        raise StateError(f"no agent {name!r} on this node", hint="see `hive agent list`")
+    rights = signed.record.capabilities
+    if may_write_in(rights, node.settings.namespace):
+        raise ConfigError(
+            f"{name}'s default is this node's `namespace` setting, {node.settings.namespace}",
+            hint="change that setting in config.toml, which applies to every agent that may use it",
+        )
+    is_reader = not any(right.actions & ~RECALL for right in rights)
+    prefixes = [right.prefix for right in rights if is_reader or right.actions & ~RECALL]
+    if not any_covers_namespace(prefixes, namespace):
+        hint = f"choose one of {', '.join(dict.fromkeys(prefixes))}, or a namespace below"
+        raise ConfigError(f"{name} may not use {namespace}", hint=hint)
+    await node.kinds.default_namespaces.choose(agent, namespace)
+    return {"name": name, "namespace": namespace, "shared": not node.access.is_private(namespace)}
 
 
 async def _keys(node: Node, key_name: str, ssh_keys: Sequence[str]) -> tuple[PublicKey, Digest]:
@@ -446,6 +479,7 @@ async def join_agent(node: Node, invite_text: str, custody: str) -> AgentRecord:
     made = parse_untrusted(records[-1]).record
     assert isinstance(made, AgentRecord)
     make_default(node, made)
+    await record_defaults(node, [made])
     if not node.signers.is_fast(made.key):
         await open_session(node, made.name)
     await publish_key(node, made.inception)

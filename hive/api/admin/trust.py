@@ -25,6 +25,7 @@ from hive.api.hosts.invites import (
 )
 from hive.api.hosts.projects import announce
 from hive.api.promotion import promote
+from hive.api.standby_delivery import deliver_to_standbys
 from hive.custody.device import DeviceSigner, check_label
 from hive.custody.keyfile import DeviceKey, Material
 from hive.custody.location import is_device
@@ -208,6 +209,15 @@ async def agent_session(call: Call, name: str) -> View:
 async def agent_renew(call: Call, name: str) -> View:
     """Renew an agent's record now."""
     return await agents.renew_agent(call.node, name)
+
+
+@operation(cost=Cost.ANSWER)
+async def agent_set_namespace(call: Call, name: str, namespace: str) -> View:
+    """Confirm or change the default namespace of an agent that cannot use the node's own."""
+    chosen = await agents.set_namespace(call.node, name, namespace)
+    kind = call.node.kinds.default_namespaces.name
+    await deliver_to_standbys(call, kind, "the agent keeps its former default there")
+    return chosen
 
 
 @operation(cost=Cost.ANSWER)

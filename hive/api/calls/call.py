@@ -18,6 +18,7 @@ from hive.api import outbox
 from hive.api.calls.admission import require_repeatable, require_storable
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, digits_of, require_namespace
 from hive.api.calls.cursors import Cursors
+from hive.api.calls.default_namespace import is_filled_in, unconfirmed_default
 from hive.api.calls.drafts import approval_needed, refused, written
 from hive.api.calls.idempotency import LogLocks, RecentWrites
 from hive.api.calls.import_cache import ImportCache
@@ -50,10 +51,11 @@ from hive.node.approvals.pending_writes import request_approval
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TaskTokens
 from hive.node.home import AGENT_PREFIX, ISSUER
-from hive.node.memories.admission import IMPLICIT, Naming, is_denial, require_admissible
+from hive.node.memories.admission import IMPLICIT, Naming, is_denial, is_erasure, require_admissible
 from hive.node.monitoring.refused_writes import agent_remedy
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
+from hive.node.standbys.kinds.default_namespaces import Default, may_write_in
 from hive.node.storage.log_recency import LogRecency
 from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.model import CLIENT_CUSTODY
@@ -67,7 +69,7 @@ from hive.protocol.refusals import (
 )
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.store.lmdb.decoded import DecodedEntries
-from hive.trust.capability import RECALL, any_covers_namespace, covers_namespace, default_prefix
+from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.records import AgentRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Inception, RecordId
@@ -136,6 +138,8 @@ class CallScope:
     """Tests for the namespaces of hive's own records, which are left out unless `name` is one."""
     moved_to: str = ""
     """In a read by a project's former private name: the namespace that it has now."""
+    is_project: Callable[[str], bool] | None = None
+    """In a call that names a namespace: tests whether a segment is the name of a project."""
 
     def trees(self, prefix: str) -> tuple[str, ...]:
         """The prefixes that a read of `prefix` covers."""
@@ -332,6 +336,7 @@ class Call:
         """Set by `confine_to_own`, whose caller removes other organisations' entries."""
         self._checked: dict[str, bool] = {}
         self._destinations: set[str] = set()
+        self._has_used_default = False
         self._allowed: tuple[str, Sequence[Draft]] | None = None
         """The write that `check` passed last, unless it needs approval."""
         self.authorise()
@@ -668,20 +673,42 @@ class Call:
 
     @property
     def default_namespace(self) -> str:
-        """A task's prefix, or the node's setting, or `default_prefix` if the agent cannot use that.
+        """A task's prefix, or the node's setting, or a derived one if the agent cannot use that.
 
         An agent has the same default whether it calls or the operator names it.
         """
-        name = (self.caller.forwarder_settings or self.node.settings).namespace
+        self._has_used_default = True
         if self.caller.task:
             return self.caller.task.prefix
+        derived = self._derived_default()
+        return derived.namespace if derived else self._namespace_setting
+
+    @property
+    def _namespace_setting(self) -> str:
+        return (self.caller.forwarder_settings or self.node.settings).namespace
+
+    def _derived_default(self) -> Default | None:
         if self.caller.is_operator and not self._named:
-            return name
-        rights = self.chain.capabilities
-        writable = [right.prefix for right in rights if right.actions & ~RECALL]
-        if any_covers_namespace(writable, name) or (self.caller.is_operator and not writable):
-            return name
-        return default_prefix(rights, self.node.access.is_private)
+            return None
+        rights = self.agent_chain.capabilities
+        if may_write_in(rights, self._namespace_setting):
+            return None
+        if self.caller.is_operator and not any(right.actions & ~RECALL for right in rights):
+            return None
+        return self.node.kinds.default_namespaces.of(self.agent, rights)
+
+    def require_confirmed_default(self, namespace: str) -> None:
+        """Raises `StateError` for a write that a default would take to new readers."""
+        default = self._derived_default()
+        if default is None or not covers_namespace(default.namespace, namespace):
+            return
+        if not self.node.kinds.default_namespaces.is_unconfirmed(default):
+            return
+        is_implicit = self._has_used_default
+        if (named := self.scope.naming.namespace) and self.scope.is_project:
+            is_implicit = is_filled_in(default.namespace, named, self.scope.is_project)
+        if is_implicit:
+            raise unconfirmed_default(self.node, self.agent, default.namespace)
 
     def namespace(self, given: str | None) -> str:
         """The validated namespace of a write."""
@@ -746,6 +773,8 @@ class Call:
         """
         if has_own_records(namespace) and not self.caller.is_operator:
             _require_only_forgets(namespace, drafts)
+        if not is_erasure(namespace, [draft.kind for draft in drafts]):
+            self.require_confirmed_default(namespace)
         try:
             if self.caller.task and not is_signed:
                 drafts = _for_task(self.caller.task, namespace, drafts)

@@ -15,6 +15,7 @@ _ACTING_AGENT: Final[Mapping[str, Among]] = {"agent": "local_agents"}
 _BY_OPERATION: Final[Mapping[str, Mapping[str, Among]]] = {
     "agent_renew": {"name": "local_agents"},
     "agent_session": {"name": "local_agents"},
+    "agent_set_namespace": {"name": "local_agents"},
     "org_forget": {"author": "local_agents"},
     "propose_revocation": {"name": "members"},
     "retire": {"name": "nodes", "to": "nodes"},

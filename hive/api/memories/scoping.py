@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 from hive.api import projects
@@ -79,6 +79,7 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
         ids is not None,
         project,
         naming=Naming(arguments[place], named_at_ms) if is_named else IMPLICIT,
+        is_project=partial(projects.exists, call) if is_named else None,
         is_internal=internal_namespaces(call) if is_listing else None,
         moved_to=projects.present_name(call, arguments.get(place) or "") if follows_project else "",
     )

@@ -5,7 +5,7 @@ another namespace under new ids, so one memory can have several *copies*. A hand
 when or why. It asks these questions:
 
 - Which namespaces does a name stand for? `project_named`, `present_name`, `names_in_project`,
-  `statement_namespace` and `describe`.
+  `statement_namespace`, `describe` and `exists`.
 - Where is this memory now? `find`, `to_change`, `follow_key`, `has_current_value` and `history`.
 - Which entries are copies? `has_copies`, `hidden_copies`, `is_hidden_copy` and `other_copies`.
 
@@ -23,6 +23,7 @@ from hive.api.projects.copies import (
 from hive.api.projects.following import find, follow_key, has_current_value, history, to_change
 from hive.api.projects.namespaces import (
     describe,
+    exists,
     names_in_project,
     present_name,
     project_named,
@@ -32,6 +33,7 @@ from hive.api.projects.namespaces import (
 __all__ = [
     "after_write",
     "describe",
+    "exists",
     "find",
     "follow_key",
     "has_copies",

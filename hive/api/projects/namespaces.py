@@ -33,6 +33,11 @@ class Description(NamedTuple):
     """Whether another organisation may hold or read it, or has an invite to it."""
 
 
+def exists(call: Call, name: str) -> bool:
+    """Whether a host or an import has opened a project of this name on this node."""
+    return any(entry.sharing.includes(name) for entry in call.node.projects.entries)
+
+
 def describe(call: Call, namespace: str) -> Description:
     """The handler decides how much of this its caller may know."""
     counterparts = _counterparts(call, namespace)

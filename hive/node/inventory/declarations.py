@@ -369,6 +369,17 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("moved-agents", "missed-revocation/*"),
     ),
+    Item(
+        "Agents' default namespaces",
+        Scope.SHARED,
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.CONVERTED,
+        Erasure.NO_TEXT,
+        meta=("default-namespace/*",),
+        kinds=("default-namespaces",),
+        retire=Retire.HISTORY,
+    ),
     # Files.
     Item(
         "The store's files, which hold all of the above",

@@ -151,6 +151,11 @@ async def require_admissible(
     return Admission(warnings + require_open(node, namespace, kinds, naming), is_allowed)
 
 
+def is_erasure(namespace: str, kinds: Sequence[int]) -> bool:
+    """Whether a write has only forgets, or requests for erasure."""
+    return kinds.count(Kind.FORGET) == len(kinds) or namespace.endswith(_REQUESTS)
+
+
 def require_open(
     node: Sharer, namespace: str, kinds: Sequence[int], naming: Naming = IMPLICIT
 ) -> list[str]:
@@ -159,7 +164,7 @@ def require_open(
     A write is implicit unless its caller named the namespace after this node knew of the stop. Such
     a write gets a warning, which this returns. Forgets and requests for erasure always pass.
     """
-    if kinds.count(Kind.FORGET) == len(kinds) or namespace.endswith(_REQUESTS):
+    if is_erasure(namespace, kinds):
         return []
     if layout := node.relocator.closed_to(namespace, naming):
         root = layout.root_of(namespace)

@@ -25,6 +25,7 @@ from hive.node.migrations import (
     step6_project_doubles,
     step7_false_outcomes,
     step8_capture_marks,
+    step9_default_namespaces,
 )
 from hive.node.postponed import Feature
 from hive.store.import_log import Block, saved_blocks
@@ -47,6 +48,7 @@ _STEPS: Final = (
     _Step(step6_project_doubles.run, Feature.PROJECTS),
     _Step(step7_false_outcomes.run),
     _Step(step8_capture_marks.run, Feature.CAPTURES, waits_for_use=True),
+    _Step(step9_default_namespaces.run),
 )
 """In their order."""
 

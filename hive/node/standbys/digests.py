@@ -65,6 +65,10 @@ class DigestReplica(Replica):
     def is_known_to(self, peer: Chain, kind: str) -> bool:
         return not (self.kinds[kind].is_optional and peer.identity in self._without_optional)
 
+    def may_be_unknown(self, kind: str) -> bool:
+        """`is_known_to` keeps such pushes from being sent."""
+        return False
+
     def require_peer(self, peer: Chain) -> None:
         """The channel admits only unrevoked nodes of the organisation, and all may take part."""
         trust = self._facades.trust

@@ -197,7 +197,9 @@ class Remote:
                 try:
                     if page.rows:
                         reply = await self._channel.ask(session, page)
-                        is_stored &= Outcome.from_body_untrusted(reply).is_stored
+                        # A standby without the kind stores nothing, and pulls it once it has it.
+                        is_optional = self._replica.may_be_unknown(kind)
+                        is_stored &= Outcome.from_body_untrusted(reply).is_stored or is_optional
                 except HiveError:
                     unsent.update(dict.fromkeys(sent))
                     raise

@@ -82,6 +82,10 @@ class Replica:
         """False if the peer would refuse a push of this kind."""
         return True
 
+    def may_be_unknown(self, kind: str) -> bool:
+        """Whether a peer that does not store a push may only lack this kind."""
+        return self.kinds[kind].is_optional
+
     def _may_exchange(self, peer: Chain, namespaces: Collection[str]) -> bool:
         return self._may_be_in((self._facades.own.region, peer.region), namespaces)
 

@@ -305,6 +305,7 @@ TOPICS: Final[dict[str, type[Topic]]] = {
     "project": Projects,
 }
 WITHOUT_TOPIC: Final = {
+    "default-namespaces": "only an agent that cannot use the setting has one",
     "former-nodes": "each restore retires an identity, and certificates name it",
     "former-holders": "only a move writes it",
     "former-trees": "only the promotion of a person's machine writes it",

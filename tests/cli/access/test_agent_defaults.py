@@ -64,3 +64,10 @@ def test_a_seventeenth_allow_names_the_limit(laptop, words):
     refused = laptop.type("agent", *words, *allow(*rights), stdin="bot")
     assert (bool(refused.exit_code), "the limit is 16" in refused.stderr) == (True, True)
     assert not laptop.type("agent", *words, *allow(*rights[:16]), stdin="bot").exit_code
+
+
+def test_the_operator_changes_a_derived_default(laptop):
+    laptop.ask("agent", "issue", "bot", *allow(WORK, COMMONS))
+    done = laptop.type("agent", "set-namespace", "bot", "commons/team")
+    assert "bot is commons/team, which other organisations get too" in done.stdout
+    assert laptop.ask("remember", "chosen", "--agent", "bot")["namespace"] == "commons/team"

@@ -120,6 +120,14 @@ def test_a_move_keeps_the_difference_between_default_and_full_rights(company, la
     assert full["acme"] - default["acme"] == {"forget_any", "issue_agent"}
 
 
+def test_a_derived_default_namespace_follows_a_move(company, laptop):
+    rights = "--allow", "home/crm=remember", "--allow", "home/scratch=remember"
+    laptop.ask("agent", "issue", "bot", *rights)
+    laptop.ask("agent", "set-namespace", "bot", "home/scratch")
+    laptop.ask(*invited(company)[0], "--yes")
+    assert laptop.ask("remember", "moved", "--agent", "bot")["namespace"].endswith("/home/scratch")
+
+
 def test_a_move_does_not_default_to_namespaces_in_use(company, tmp_path):
     command, into = invited(company)
     company.call("remember", text="I was here first", key="name", namespace=f"{into}/home")

@@ -194,6 +194,13 @@ async def _merge(samples):
     return {"name": await _entity(samples), "into": await _entity(samples), **HERE}
 
 
+async def _restricted_agent(samples):
+    name = samples.name("agent")
+    rights = [{"prefix": "acme/own", "actions": ["remember"]}]
+    await samples.call("agent_issue_many", items=[{"name": name, "capabilities": rights}])
+    return {"name": name, "namespace": "acme/own/notes"}
+
+
 async def _split(samples):
     merge = await _merge(samples)
     await samples.call("entity_merge", **merge)
@@ -530,6 +537,7 @@ OPERATOR_CALLS = {
     "agent_issue_many": lambda samples: {"items": [{"name": samples.name("agent")}]},
     "agent_join": _with("invite", _agent_invite),
     "agent_renew": _with("name", Samples.agent),
+    "agent_set_namespace": _restricted_agent,
     "agent_session": _with("name", Samples.agent),
     "rotate": _with("name", Samples.agent),
     "propose_revocation": _with("name", Samples.agent),

@@ -7,6 +7,7 @@ from hive.node.standbys.kinds.abandoned import AbandonedCopies
 from hive.node.standbys.kinds.base import SharingNode
 from hive.node.standbys.kinds.captures import CaptureMarks, Captures
 from hive.node.standbys.kinds.cases import SubjectCases
+from hive.node.standbys.kinds.default_namespaces import DefaultNamespaces
 from hive.node.standbys.kinds.erasures import ErasedPassages
 from hive.node.standbys.kinds.imports import ImportHistory
 from hive.node.standbys.kinds.invites import Invites
@@ -38,6 +39,7 @@ class SharedKinds:
         self.imports = ImportHistory(node, self.erasures)
         self.workload_rules = WorkloadRules(node, rules)
         self.org_requests = OrgRequests(node, requests)
+        self.default_namespaces = DefaultNamespaces(node)
         for kind in (
             self.projects,
             FormerTrees(node),
@@ -52,6 +54,7 @@ class SharedKinds:
             self.captures,
             CaptureMarks(node),
             self.imports,
+            self.default_namespaces,
         ):
             node.standbys.add(kind)
         node.standbys.digests.add(self.erasures)
