@@ -22,7 +22,9 @@ from .inputs import DeltaIdPrefix, Duration, Seconds, WholeHours, WholeSeconds
 SHARED_OPTIONS: Final = ("--home", "--json", "--passphrase-fd")
 _LIST_OPTIONS: Final = ("--tag", "--kind", "--label", "--region", "--assertion")
 """Repeatable options whose values may contain a comma. An MCP tool would split there."""
-_WITHOUT_COMMAS: Final = ("--tag", "--kind")
+_ESCAPING_OPTIONS: Final = ("--tag", "--kind")
+"""Those that take a comma only after a backslash."""
+_BARE_COMMA: Final = re.compile(r"(?<!\\),")
 _NUMBERS: Final = (click.types.IntParamType, click.types.FloatParamType)
 _FREE_TEXTS: Final = ("text", "query", "term")
 _OPTION: Final = re.compile(r"--?[A-Za-z?][\w-]*")
@@ -96,12 +98,26 @@ def check_other_meanings(ctx: click.Context, args: list[str]) -> None:
         if namespace.isdigit():
             warn(f"-n is the namespace. For {namespace} results, use `--count {namespace}`.")
     for flag in _LIST_OPTIONS:
-        if flag in options and options[flag].multiple:
-            for value in ctx.params.get(options[flag].name or "") or ():
-                if "," in value and flag in _WITHOUT_COMMAS:
-                    ctx.fail(f"{flag} {value!r} has a comma. {_repeat(flag, value)}")
-                if "," in value:
-                    warn(f"{flag} {value!r} is one value. {_repeat(flag, value)}")
+        option = options.get(flag)
+        if not (option and option.multiple and option.name and ctx.params.get(option.name)):
+            continue
+        values = ctx.params[option.name]
+        if flag in _ESCAPING_OPTIONS:
+            ctx.params[option.name] = tuple(_unescaped(ctx, flag, value) for value in values)
+        else:
+            for value in (value for value in values if "," in value):
+                warn(f"{flag} {value!r} is one value. {_repeat(flag, value)}")
+
+
+def _unescaped(ctx: click.Context, flag: str, value: str) -> str:
+    """Refuses a bare comma, which may be part of one value or may separate two."""
+    if _BARE_COMMA.search(value):
+        escaped = shlex.quote(_BARE_COMMA.sub(r"\\,", value))
+        ctx.fail(
+            f"{flag} {value!r} has a comma. For one value with a comma, write `{flag} {escaped}`. "
+            + _repeat(flag, value)
+        )
+    return value.replace("\\,", ",")
 
 
 def _refuse_command_word(ctx: click.Context, args: list[str]) -> None:

@@ -36,9 +36,11 @@ from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.actions import Action
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import hlc_wall_ms
-from hive.wire.ids import DeltaId
+from hive.wire.ids import DIGEST_BYTES, DeltaId
 
 SCAN_COUNT: Final = 512
+_TIED_COUNT_MAX: Final = 64
+"""More than the versions that the writers of one namespace can give the same timestamp."""
 MEMORY_KINDS: Final = (Kind.MEMORY, Kind.SUPERSEDE)
 GRAPH_KINDS: Final = (Kind.LINK, Kind.ENTITY)
 
@@ -133,6 +135,40 @@ class ForgetFilter:
                     if not queued_forget_of(call, held):
                         yield [held]
 
+    async def retest(self, update: Held) -> tuple[list[Held], bool]:
+        """The versions of a memory that changed after `groups` began, and whether it matches."""
+        versions = await stored_versions(self._call, update)
+        outdated = await self._outdated(versions)
+        self._of_source = None  # it lacks the new version
+        for held in versions:
+            if held.delta.id not in outdated and await self._is_match(held):
+                self._decided.update(version.delta.id for version in versions)
+                return versions, True
+        return versions, False
+
+    async def _is_match(self, held: Held) -> bool:
+        """What `groups` decides about one version."""
+        call = self._call
+        header = held.delta.header
+        if not self._is_candidate(held) or queued_forget_of(call, held):
+            return False
+        wanted = await self._index_filter()
+        if held.delta.id in call.memories.writes:
+            found = await call.memories.passing([held], wanted)
+        else:
+            after = header.hlc + 1, DeltaId(bytes(DIGEST_BYTES))
+            found = await call.node.indexer.select(
+                [header.namespace], wanted, _TIED_COUNT_MAX, after, include_expired=True
+            )
+        return held.delta.id in found and await self._passes(held)
+
+    def _is_candidate(self, held: Held) -> bool:
+        return _contains(self._needle, held) or item_of(self._call.node, held.delta) is not None
+
+    async def _index_filter(self) -> RecallFilter:
+        imported = (await self._imported()).versions
+        return replace(self._wanted, include_superseded=True, imported=imported)
+
     async def _links(self, queued: Sequence[Held]) -> AsyncGenerator[Held]:
         """The matching links and entity statements, then the invalidations of erased entries.
 
@@ -155,7 +191,7 @@ class ForgetFilter:
             yield held
 
     def _ends_erased_entry(self, ending: Held) -> bool:
-        target = self._call.get(_subject_id(ending))
+        target = self._call.get(subject_id(ending))
         if target is None:
             return False
         if target.delta.header.kind != Kind.LINK:  # only for a project's withdrawal
@@ -212,7 +248,7 @@ class ForgetFilter:
                 is_memory = header.kind in MEMORY_KINDS
                 if not self.ignores_content and (is_memory or not self._is_in_period(match.held)):
                     continue
-                if imported is not None and _subject_id(match.held) not in imported:
+                if imported is not None and subject_id(match.held) not in imported:
                     continue
                 # A memory's author is that of its current version, which the index has judged.
                 is_judged = is_memory and self._wanted.authors
@@ -282,11 +318,10 @@ class ForgetFilter:
         """Each with whether it is known to be its memory's only version."""
         call, before = self._call, None
         namespaces = call.namespaces(self._prefix)
-        imported = (await self._imported()).versions
-        wanted = replace(self._wanted, include_superseded=True, imported=imported)
+        wanted = await self._index_filter()
 
         def candidate(held: Held) -> Held | None:
-            return held if _contains(self._needle, held) or item_of(call.node, held.delta) else None
+            return held if self._is_candidate(held) else None
 
         while True:
             ids = await call.node.indexer.select(
@@ -342,7 +377,7 @@ def _applies_to_links(wanted: RecallFilter) -> bool:
     return replace(unsourced, orgs=(), authors=(), without_kind="") == NO_FILTER
 
 
-def _subject_id(held: Held) -> bytes:
+def subject_id(held: Held) -> bytes:
     """The target of an invalidation, or the id of any other entry."""
     body = views.body_of(held.delta) if held.delta.header.kind == Kind.INVALIDATE else None
     return body.target if isinstance(body, InvalidateBody) else held.delta.id

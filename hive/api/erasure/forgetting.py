@@ -8,6 +8,7 @@ four steps.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import Annotated, Unpack, cast
 
 from hive.api.calls.arguments import (
@@ -87,7 +88,7 @@ async def _forget_ids(
     for name in dict.fromkeys(held.delta.header.namespace for held in selection.entries):
         await call.node.writes.wait_for_log(call.agent, name)
     await index_backlog(call, targets=selection.entries)
-    async with call.shared.editing:
+    async with _editing(call, dry_run):
         await add_versions(call, selection)
         return await _erase(call, selection, reason, dry_run)
 
@@ -97,7 +98,8 @@ async def _forget_key(
 ) -> Forgotten:
     await call.node.writes.wait_for_log(call.agent, namespace)
     await index_backlog(call, [namespace])
-    async with ordered_write(call, namespace, [key], forgets=True) as ordered, call.shared.editing:
+    ordering = ordered_write(call, namespace, [key], forgets=True)
+    async with ordering as ordered, _editing(call, dry_run):
         selection, memory = await select_key(call, namespace, key, if_version, ordered)
         done = await _erase(call, selection, reason, dry_run)
     return {**done, "memory": memory} if memory else done
@@ -126,8 +128,8 @@ async def forget_matching(
     if not (prefix or contains) and wanted == RecallFilter():
         raise ConfigError("no filter was given", hint="filter by namespace, tag, text or time")
     matching = Matching(call, prefix or "", wanted, contains or "", links)
-    await matching.prepare()
-    async with call.shared.editing:
+    await matching.scan(filters.get("where") or {})
+    async with _editing(call, dry_run):
         selection = await matching.select(dry_run=dry_run)
         done = await _erase(call, selection, reason, dry_run)
     counts = {"skipped": matching.skipped_count, "more": matching.has_more}
@@ -135,6 +137,11 @@ async def forget_matching(
     if selection.withdrawn:
         result["withdrawn"] = len(selection.withdrawn)
     return result
+
+
+def _editing(call: Call, dry_run: bool) -> AbstractAsyncContextManager[None]:
+    """Keeps updates out between the last test of the targets and their forgets."""
+    return nullcontext() if dry_run else call.shared.editing
 
 
 async def _erase(call: Call, selection: Selection, reason: str, dry_run: bool) -> Forgotten:

@@ -48,6 +48,7 @@ from hive.node.presentation.erased_scopes import shown_name
 from hive.node.runtime.followers.graph_indexer import need_of
 from hive.policy.actions import Action
 from hive.store.lmdb.erasure.body_scan import scan_bodies
+from hive.store.lmdb.row_search import live_in
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import HLC_MAX, Hlc, hlc_wall_ms
@@ -152,7 +153,7 @@ async def _in_scope(
 async def stored_in(call: Call, prefix: str, namespaces: Sequence[str]) -> AsyncGenerator[Match]:
     """The erasable deltas with a body in these namespaces, and those outside the logs."""
     store = call.node.store
-    logs = (views.log_of(store, head) for name in namespaces for head in store.heads(name))
+    logs = (live_in(store, name) for name in namespaces)
     deltas = chain(chain.from_iterable(logs), call.node.places.copies())
 
     def judge(held: Held) -> Match | None:

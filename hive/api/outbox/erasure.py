@@ -39,6 +39,11 @@ def referring_to(node: Node, ids: Iterable[DeltaId], writes: Iterable[Queued]) -
     return [write for write in writes if not wanted.isdisjoint(map(real_id, named_by(write)))]
 
 
+def change_mark(node: Node) -> object:
+    """Another object after each change of the outbox."""
+    return node.outbox.changed
+
+
 async def remove_obsolete(node: Node) -> None:
     """Removes the queued writes that are sent, forgotten, expired or in a retired namespace."""
     await node.outbox.review()

@@ -20,7 +20,7 @@ from hive.batches import batched
 from hive.client.adapters.batches import CHECK_LOCALLY, Item, Writer, requests_of
 from hive.client.client import Client
 from hive.client.previews import preview
-from hive.errors import ConfigError, NotFound, NotYetDurable
+from hive.errors import ConfigError, NotFound, NotPermitted, NotYetDurable
 from hive.memory.parts import PART_CHARACTERS, PART_SUFFIX, PARTS_FIELD, listed_parts, parts_prefix
 
 ScopeId = str | Sequence[str] | None
@@ -222,12 +222,13 @@ class Collection:
         for key_prefix, kind in prefixes_and_kinds:
             wanted: dict[str, Any] = self._own | {"key_prefix": key_prefix, "kinds": [kind]}
             while self._client.list(count=1, **wanted)["memories"]:
-                plan, _ = preview(self._client.call, "forget_matching", **wanted)
-                if plan["skipped"]:
+                try:
+                    plan, _ = preview(self._client.call, "forget_matching", **wanted)
+                except NotPermitted as error:
                     raise ConfigError(
                         f"this agent may not forget another agent's items in {self.namespace}",
                         hint="issue it with `forget_any`",
-                    )
+                    ) from error
                 if not plan["targets"]:  # what is listed belongs to an item that was put meanwhile
                     break
                 try:

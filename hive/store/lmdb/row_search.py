@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from itertools import islice
+from itertools import islice, takewhile
 from typing import Final
 
-from hive.memory.deltas.log import Held
+from hive.memory.deltas.log import Held, State
 from hive.store.lmdb import id_index
 from hive.store.lmdb.blocks import is_block, is_pack, place_of
 from hive.store.lmdb.entries import EntryReader
@@ -16,11 +16,15 @@ from hive.store.lmdb.schema import (
     Transaction,
     number_key,
     number_of,
+    space_name,
+    split_time_key,
 )
 from hive.wire.ids import DeltaId
 
 JOINED_COUNT: Final = 64
 """Single bodies that are tested together."""
+_TIME_KEY_COUNT: Final = 2_048
+"""The keys of the time index that one snapshot reads."""
 
 
 Matcher = Callable[[bytes], bool]
@@ -92,3 +96,25 @@ def without_body(reader: LmdbReader, ids: Iterable[DeltaId]) -> set[DeltaId]:
             return txn.get(row, db=tables.erased) is None and _has_block_body(txn, tables, row)
 
         return {id for id in ids if not has_body(id_index.row_of(txn, tables, id))}
+
+
+def live_in(reader: LmdbReader, namespace: str) -> Iterator[Held]:
+    """A namespace's deltas that are neither forgotten nor void, oldest first.
+
+    The time index has each delta's state, so no other delta is read.
+    """
+    live = bytes((State.LIVE,))
+    after = b""
+    while page := _time_page(reader, namespace, after):
+        after = page[-1][0]
+        ids = (split_time_key(key)[2] for key, state in page if state == live)
+        yield from filter(None, map(reader.delta, ids))
+
+
+def _time_page(reader: LmdbReader, namespace: str, after: bytes) -> list[tuple[bytes, bytes]]:
+    with reader.view() as (txn, tables), txn.cursor(db=tables.times) as cursor:
+        space = txn.get(space_name(namespace), db=tables.spaces)
+        if space is None or not cursor.set_range(space + after[len(space) :] + b"\0"):
+            return []
+        entries = takewhile(lambda entry: entry[0].startswith(space), cursor)
+        return list(islice(entries, _TIME_KEY_COUNT))

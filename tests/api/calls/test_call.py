@@ -78,8 +78,9 @@ def test_counts_leave_out_unreadable_memories(scribe):
     assert scribe.taxonomy(prefix="home/secret") == scribe.taxonomy(prefix="home/absent")
     assert scribe.remembered(namespace="home/inbox") == {"texts": []}
     assert scribe.authored(namespace="home/inbox") == {"versions": [], "cursor": ""}
-    done = scribe.forget_matching(contains="pump")
-    assert (done["targets"], done["skipped"]) == ([], 1)
+    with pytest.raises(NotPermitted, match="nothing was erased"):
+        scribe.forget_matching(contains="pump")
+    assert not scribe.forget_matching(prefix="home/secret")["skipped"]
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 import trio
 
-from hive.errors import QuorumNotMet, Refused
+from hive.errors import NotPermitted, QuorumNotMet, Refused
 from tests.api.erasure.erasure_world import BOTH, EDITS, FORGETS, SECRET, WRITES, scenario
 
 
@@ -72,9 +72,14 @@ def test_each_kind_of_forget_reaches_a_new_draft_on_another_node():
             await write(text=SECRET, scope_id="Bo"): partial(one.forget_matching, scope_id="Bo"),
         }
         for action, forget in routes.items():
-            refused = await forget(namespace=WRITES, agent="clerk")
-            assert not refused["forgets"]
-            assert f"may not forget the pending write {action}" in refused["warnings"][0]
+            problem = f"may not forget the pending write {action}"
+            if "key" in forget.keywords:
+                refused = await forget(namespace=WRITES, agent="clerk")
+                assert not refused["forgets"]
+                assert problem in refused["warnings"][0]
+            else:
+                with pytest.raises(NotPermitted, match=problem):
+                    await forget(namespace=WRITES, agent="clerk")
             done = await forget(namespace=WRITES)
             assert [each[:16] for each in done["pending_writes"]] == [action]
             await world.advance(1)

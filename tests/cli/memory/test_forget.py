@@ -202,3 +202,16 @@ def test_a_forget_of_a_namespace_with_links_needs_a_choice(laptop):
         assert [each["kind"] for each in done["targets"]] == [kind]
     laptop.ask("remember", "Somebody came on Tuesday", *place)
     assert laptop.ask("forget", *place, "--yes")["targets"]
+
+
+def test_a_tag_or_kind_with_a_comma_is_read_and_forgotten_as_the_hint_says(laptop):
+    with connect(laptop.home) as hive:
+        hive.remember("He has diabetes", tags=["Smith, John"], kind="note, medical")
+        hive.remember("Eva Smith met John Roth", tags=["Smith", "John"])
+    refused = laptop.type("forget", "--tag", "Smith, John", "--yes")
+    assert refused.exit_code == 2
+    hint = shlex.split(refused.stderr.split("`")[1])
+    for words in (hint, ["--kind", r"note\, medical"]):
+        assert [x["text"] for x in laptop.ask("list", *words)["memories"]] == ["He has diabetes"]
+    laptop.ask("forget", *hint, "--yes")
+    assert [x["text"] for x in laptop.ask("list")["memories"]] == ["Eva Smith met John Roth"]
