@@ -95,6 +95,7 @@ nav:
           - reference/ranking.md
           - reference/models.md
           - reference/graph.md
+          - reference/patterns.md
           - reference/evidence.md
           - reference/coordination.md
           - reference/import.md

@@ -16,31 +16,23 @@ from ..common.command import command, group
 from ..common.files import file_label, write_once
 from ..common.flags import warn_ignored
 from ..common.inputs import DELTA_ID, NAMESPACE, NEW_FILE, TIME
-from ..common.output import counted, quoted, table, whose
+from ..common.output import counted, quoted, table
 from ..common.session import Session
 from .kg_import import import_
+from .kg_match import match
+from .kg_options import as_of_option, graph_prefix_option, paging_options
+from .kg_output import continuation, link_table, pages, via_note
 from .kg_summary import overview_tables, summary_notes
-from .options import acting_agent, combined, given, marks
+from .options import acting_agent, combined, given
 from .reach import check_reach, reach_options, say_reach
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-_PAGE_COUNTS: Final = {"links": 1_000, "paths": 100, "contradictions": 100}
 _JSONL: Final = (".jsonl", ".ndjson")
 _WORK_LIMIT: Final = "the query reached its work limit"
 _INCOMING: Final = " `--direction both` includes incoming links."
 _NARROW: Final = "narrow it with --relation, --valid-at or --prefix"
 
-_prefix = click.option(
-    "-p",
-    "--prefix",
-    "-n",
-    "--namespace",
-    "prefix",
-    default="",
-    help="Only this namespace and its children.",
-)
-_as_of = click.option("--as-of", type=TIME, help="As hive knew it at this time.")
 _invalidated = click.option("--include-invalidated", is_flag=True, help="Keep invalidated links.")
 _follow = click.option(
     "--follow",
@@ -59,8 +51,8 @@ _writing = combined(
 _filters = combined(
     click.option("-r", "--relation", help="Only links with this relation."),
     click.option("--valid-at", type=TIME, help="Only links that were true then, or `now`."),
-    _as_of,
-    _prefix,
+    as_of_option,
+    graph_prefix_option,
     acting_agent,
 )
 
@@ -77,20 +69,6 @@ def _direction(default: str) -> Callable[[F], F]:
         default=default,
         show_default=True,
         help="Follow links from subject to object, backwards, or both ways.",
-    )
-
-
-def _paging(default: int) -> Callable[[F], F]:
-    count = click.option(
-        "-c",
-        "--count",
-        type=click.IntRange(1),
-        default=default,
-        show_default=True,
-        help="The most results to print.",
-    )
-    return combined(
-        count, click.option("--cursor", help="Continue where an earlier command stopped.")
     )
 
 
@@ -195,13 +173,13 @@ def _write(session: Session, operation: str, arguments: Mapping[str, Any]) -> No
 
 @command("resolve", example='hive kg resolve "Acme Ltd"')
 @click.argument("alias")
-@combined(_as_of, _prefix, acting_agent, _follow)
+@combined(as_of_option, graph_prefix_option, acting_agent, _follow)
 def resolve(session: Session, **arguments: Any) -> None:
     """Show the entity that a name refers to, for each organisation that defines it."""
     found = session.call("entity_get_by_alias", **given(arguments))
     rows = [
         (
-            quoted(each["name"]) + _via(each),
+            quoted(each["name"]) + via_note(each),
             quoted(each["org_name"]),
             ", ".join(map(quoted, each["aliases"])),
         )
@@ -229,17 +207,19 @@ def _suggest(session: Session, found: Mapping[str, Any], arguments: Mapping[str,
         session.say(f"Other names to try: {', '.join(others)}.")
 
 
-def _via(item: Mapping[str, Any]) -> str:
-    return f" (via {item['via']})" if "via" in item else ""
-
-
 @command("query", example="hive kg query Alice --depth 2 --valid-at 2025-01-01")
 @click.argument("entity", required=False)
 @click.option(
     "--disagreements", is_flag=True, help="Only disputed links, and where organisations differ."
 )
 @combined(
-    _depth(1), _direction("out"), _invalidated, _filters, _follow, reach_options, _paging(100)
+    _depth(1),
+    _direction("out"),
+    _invalidated,
+    _filters,
+    _follow,
+    reach_options,
+    paging_options(100),
 )
 def query(session: Session, **arguments: Any) -> None:
     """List the links around an entity or memory, nearest first.
@@ -257,7 +237,7 @@ def query(session: Session, **arguments: Any) -> None:
 
 @command("timeline", example="hive kg timeline Alice")
 @click.argument("entity")
-@combined(_direction("both"), _filters, _follow, reach_options, _paging(100))
+@combined(_direction("both"), _filters, _follow, reach_options, paging_options(100))
 def timeline(session: Session, **arguments: Any) -> None:
     """List an entity's links in the order in which they became true, invalidated ones included."""
     _ask(session, "kg_timeline", "links", arguments, link_table)
@@ -266,7 +246,7 @@ def timeline(session: Session, **arguments: Any) -> None:
 @command("paths", example="hive kg paths Alice Rotterdam")
 @click.argument("source")
 @click.argument("target")
-@combined(_depth(5), _direction("both"), _filters, _follow, reach_options, _paging(10))
+@combined(_depth(5), _direction("both"), _filters, _follow, reach_options, paging_options(10))
 def paths(session: Session, **arguments: Any) -> None:
     """Find the paths between two entities or memories, shortest first."""
     _ask(session, "find_paths", "paths", arguments, _path_tables)
@@ -275,7 +255,7 @@ def paths(session: Session, **arguments: Any) -> None:
 @command("contradictions", example="hive kg contradictions --relation works_at")
 @click.argument("entity", required=False)
 @click.option("--between-orgs", is_flag=True, help="Only where several organisations are involved.")
-@combined(_filters, _follow, reach_options, _paging(20))
+@combined(_filters, _follow, reach_options, paging_options(20))
 def contradictions(session: Session, **arguments: Any) -> None:
     """Find links that give one subject and relation different objects at the same time.
 
@@ -309,7 +289,7 @@ def export(session: Session, output: Path, format: str | None, **arguments: Any)
     summary: dict[str, Any] = {"file": str(output), "count": 0}
 
     def links() -> Iterator[Mapping[str, Any]]:
-        for page in _pages(session, operation, "links", count=sys.maxsize, **arguments):
+        for page in pages(session, operation, "links", count=sys.maxsize, **arguments):
             if page["truncated"] and not page["cursor"]:
                 raise StateError(_WORK_LIMIT, hint=f"export the whole graph, or {_NARROW}")
             summary.update(count=summary["count"] + len(page["links"]), digest=page["digest"])
@@ -330,19 +310,6 @@ def _check_invalidated(arguments: Mapping[str, Any]) -> None:
         warn_ignored("with --valid-at, which lists all that was true then", "--include-invalidated")
 
 
-def _pages(
-    session: Session, operation: str, key: str, count: int, **arguments: Any
-) -> Iterator[dict[str, Any]]:
-    with session.client() as client:
-        while count > 0:
-            page = client.call(operation, count=min(count, _PAGE_COUNTS[key]), **arguments)
-            session.warn(page)
-            yield page
-            count = count - len(page[key]) if page["cursor"] else 0
-            # Reuse the times that the node resolved, so that `now` is the same on every page.
-            arguments |= {name: page[name] for name in ("cursor", "as_of", "valid_at")}
-
-
 def _ask(
     session: Session,
     operation: str,
@@ -352,14 +319,16 @@ def _ask(
 ) -> None:
     check_reach(arguments)
     with session.explained("Indexing new writes or reading a large part of the graph..."):
-        pages = list(_pages(session, operation, key, **given(arguments)))
-    found = [item for page in pages for item in page[key]]
-    answer = pages[0] | pages[-1] | {key: found}  # only the first page has counts
+        received = list(pages(session, operation, key, **given(arguments)))
+    found = [item for page in received for item in page[key]]
+    answer = received[0] | received[-1] | {key: found}  # only the first page has counts
     if "crowded_out" in answer:
         orgs = {link["org"] for link in found}
         answer["crowded_out"] = [link for link in answer["crowded_out"] if link["org"] not in orgs]
     if "reach" in answer:
-        answer["reach"] = min((page["reach"] for page in pages), key=lambda each: each["complete"])
+        answer["reach"] = min(
+            (page["reach"] for page in received), key=lambda each: each["complete"]
+        )
     parts = overview_tables(answer)
     if found:
         # Two nodes compare digests to check that they see the same past.
@@ -374,11 +343,7 @@ def _ask(
         session.say("Final: nothing will be added at or before that time.")
     say_reach(session, answer)
     if answer["cursor"]:
-        names = [name for name in ("as_of", "valid_at") if arguments[name] == "now"]
-        flags = " ".join(
-            f"--{name.replace('_', '-')} {answer[name]}" for name in (*names, "cursor")
-        )
-        session.say(f"Truncated: raise --count, or continue with {flags}")
+        session.say(f"Truncated: raise --count, or continue with {continuation(answer, arguments)}")
     elif answer["truncated"]:
         session.say(f"Truncated: {_WORK_LIMIT}; {_NARROW}.")
     elif not parts:
@@ -409,29 +374,7 @@ def _group_table(group: Mapping[str, Any]) -> str:
     return text
 
 
-def link_table(links: Sequence[Mapping[str, Any]]) -> str:
-    rows = [
-        (
-            link["id"][:12],
-            *(quoted(link[field]) for field in ("subject", "relation", "object")),
-            _day_or_time(link["valid_from"]),
-            _day_or_time(link["valid_until"])
-            + (" (invalidated)" if link["invalidated_by"] else ""),
-            whose(link["author_name"], link["org_name"]) + _via(link),
-        )
-        for link in links
-    ]
-    headings = ("ID", "SUBJECT", "RELATION", "OBJECT", "FROM", "UNTIL", "AUTHOR")
-    heading, *lines = table([headings, *rows]).split("\n")
-    marked = ("\n  ".join([line, *marks(link)]) for line, link in zip(lines, links, strict=True))
-    return "\n".join([heading, *marked])
-
-
-def _day_or_time(time: str | None) -> str:
-    return time.removesuffix("T00:00:00Z") if time else "-"
-
-
 for _command in (link, invalidate, entity, merge, split, import_):
     kg.add_command(_command)
-for _command in (resolve, query, timeline, paths, contradictions, export):
+for _command in (resolve, query, match, timeline, paths, contradictions, export):
     kg.add_command(_command)

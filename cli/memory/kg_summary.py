@@ -24,11 +24,15 @@ def summary_notes(answer: Mapping[str, Any]) -> Iterator[str]:
     if answer.get("more_relations") and (answer["truncated"] or is_overview):
         yield "Only the most frequent relations are listed."
     if others := answer.get("other_relations"):
-        yield f"Relations to try: {_listed(others)}."
+        yield relations_to_try(others)
     if answer.get("at_other_times") and not answer["links"]:
         yield "Some links hold at other times: see --valid-at and --include-invalidated."
     if names := answer.get("differently_spelled"):
         yield f"Spelled differently: {', '.join(quoted(entry['name']) for entry in names)}."
+
+
+def relations_to_try(relations: Sequence[Mapping[str, Any]]) -> str:
+    return f"Relations to try: {_listed(relations)}."
 
 
 def _listed(relations: Sequence[Mapping[str, Any]]) -> str:

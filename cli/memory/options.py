@@ -37,7 +37,7 @@ def combined(*options: Callable[[Any], Any]) -> Callable[[F], F]:
     return decorate
 
 
-def _json_object(ctx: click.Context, param: click.Parameter, text: str | None) -> object:
+def json_object(ctx: click.Context, param: click.Parameter, text: str | None) -> object:
     if text is None:
         return None
     try:
@@ -83,7 +83,7 @@ where_options = combined(
     click.option(
         "--where",
         metavar="JSON",
-        callback=_json_object,
+        callback=json_object,
         help='Only with this metadata, such as {"row": {"$gte": 3}}.',
     ),
     click.option("--key-prefix", help="Only memories whose key starts with this."),
@@ -114,7 +114,7 @@ field_options = combined(
     click.option("--kind", help="A category of your choice, such as fact or decision."),
     click.option("--priority", type=click.IntRange(0, 10), help="1 (lowest) to 10; 0 for none."),
     click.option("--confidence", type=click.FloatRange(0, 1), help="How sure the author is."),
-    click.option("--metadata", metavar="JSON", callback=_json_object, help="Any JSON object."),
+    click.option("--metadata", metavar="JSON", callback=json_object, help="Any JSON object."),
     click.option("--valid-from", "valid_from_ms", type=MOMENT, help="When the fact became true."),
     click.option(
         "--valid-until", "valid_until_ms", type=MOMENT, help="When it stopped being true."

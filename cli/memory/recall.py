@@ -98,7 +98,7 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
     hits = found["hits"]
     links = []
     if found.get("links"):
-        from .kg import link_table
+        from .kg_output import link_table
 
         links = [f"Links:\n{link_table(found['links'])}"]
     others = list(map(shown, found.get("crowded_out", ())))

@@ -26,6 +26,7 @@ TOPICS: Final = (
     "credentials.tasks",
     "graph.queries",
     "graph.links",
+    "graph.patterns",
     "memories.import_edits",
     "graph.stances",
     "graph.entities",

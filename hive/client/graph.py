@@ -95,6 +95,12 @@ class GraphMethods(ABC):
         """List all links in the order in which they were written."""
         return cast("shapes.Links", self.call("kg_links", **options))
 
+    def kg_match(
+        self, match: Sequence[str | shapes.LinkPattern], **options: Unpack[shapes.KgMatchOptions]
+    ) -> shapes.Matches:
+        """Find every way in which patterns of links hold together, as a table."""
+        return cast("shapes.Matches", self.call("kg_match", match=match, **options))
+
     def kg_query(
         self, entity: str | None = None, **options: Unpack[shapes.KgQueryOptions]
     ) -> shapes.CountedLinks:
@@ -226,6 +232,12 @@ class AsyncGraphMethods(ABC):
     async def kg_links(self, **options: Unpack[shapes.KgLinksOptions]) -> shapes.Links:
         """List all links in the order in which they were written."""
         return cast("shapes.Links", await self.call("kg_links", **options))
+
+    async def kg_match(
+        self, match: Sequence[str | shapes.LinkPattern], **options: Unpack[shapes.KgMatchOptions]
+    ) -> shapes.Matches:
+        """Find every way in which patterns of links hold together, as a table."""
+        return cast("shapes.Matches", await self.call("kg_match", match=match, **options))
 
     async def kg_query(
         self, entity: str | None = None, **options: Unpack[shapes.KgQueryOptions]

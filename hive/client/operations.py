@@ -25,6 +25,7 @@ READS: Final = frozenset(
         "key_prefixes",
         "kg_contradictions",
         "kg_links",
+        "kg_match",
         "kg_query",
         "kg_timeline",
         "lineage",

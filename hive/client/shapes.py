@@ -554,6 +554,65 @@ class Links(results.Warned):
     links: list[graph.LinkView]
 
 
+class LinkPattern(TypedDict):
+    link: str
+    org: NotRequired[str | None]
+    author: NotRequired[str | None]
+    prefix: NotRequired[str | None]
+    as_of: NotRequired[str | int | None]
+    valid_at: NotRequired[str | int | None]
+
+
+class KgMatchOptions(Place, arguments.ReadOptions, total=False):
+    optional: Sequence[str | LinkPattern | Sequence[str | LinkPattern]]
+    without: Sequence[str | LinkPattern | Sequence[str | LinkPattern]]
+    where: Mapping[str, Any] | None
+    select: Sequence[str] | None
+    count_of: str | None
+    order: Sequence[str]
+    org: str | None
+    author: str | None
+    proof: bool
+    valid_at: str | int | None
+    as_of: str | int | None
+    prefix: str
+    count: int
+    cursor: str | None
+
+
+class LinkSource(TypedDict):
+    org: str
+    org_name: str
+
+
+class Unmatched(TypedDict):
+    place: str
+    pattern: str | None
+    cause: str
+
+
+class Matches(results.Warned):
+    columns: list[str]
+    rows: list[list[str | int | None]]
+    row_count: int
+    complete: bool
+    incomplete_because: NotRequired[list[str]]
+    proofs: NotRequired[list[list[str]]]
+    links: NotRequired[list[graph.LinkView]]
+    aliases: NotRequired[list[graph.AliasView]]
+    read_from: list[LinkSource]
+    digest: str
+    cursor: str | None
+    truncated: bool
+    as_of: str | None
+    valid_at: str | None
+    final: bool
+    unmatched: NotRequired[Unmatched]
+    suggestions: list[Suggestion]
+    other_relations: NotRequired[list[graph.RelationCount]]
+    evidence_incomplete: NotRequired[str]
+
+
 class KgQueryOptions(Place, Reaching, arguments.ReadOptions, total=False):
     depth: int
     direction: Literal["out", "in", "both"]

@@ -133,6 +133,10 @@ class Scope:
     """Ids of deltas to treat as never written."""
     follow: bool = field(default=False, repr=False)
     """Treat other spellings of a name, and every organisation's aliases, as that name."""
+    org: str | None = None
+    """Only the links and entity statements of this organisation, in hex. Marks are not filtered."""
+    authors: tuple[str, ...] = ()
+    """If there are any, only the links of these agents, in hex."""
     unlisted: Unlisted | None = field(default=None, repr=False)
     """If set, `namespaces` has only some of them. Such a scope is valid only during its call."""
 

@@ -88,6 +88,19 @@ class LinkView(TypedDict):
     corroboration: NotRequired[Annotated[int, "How many organisations state it."]]
 
 
+class AliasView(TypedDict):
+    """A signed statement that names refer to an entity, in its organisation's links."""
+
+    id: str
+    aliases: list[str]
+    entity: str
+    namespace: str
+    author: str
+    author_name: str
+    org: str
+    org_name: str
+
+
 class UsedName(TypedDict):
     """A name, and one of the organisations that use it."""
 

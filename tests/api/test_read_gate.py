@@ -35,6 +35,7 @@ SEARCHES = {
     "log": {},
     "changes": {"from_start": True},
     "kg_query": {"entity": DORA},
+    "kg_match": {"match": ["?who in ?town"]},
     "key_prefixes": {},
     "get_many": {"keys": [f"{SECRET}/home"]},
     "forget": {"key": f"{SECRET}/home", "dry_run": True},

@@ -63,6 +63,11 @@ OTHER_ARGUMENTS = {
         {"entity": SUBJECT, **FEDERATED},
         {"entity": None, "disagreements": True},
     ],
+    "kg_match": [
+        *({"match": [f"?s {MARK}relation ?o"], "proof": proof} for proof in (False, True)),
+        {"match": [f'"{ALIAS}" {MARK}relation* ?o']},
+        {"match": ["valves absent ?o"]},
+    ],
     "kg_timeline": [{"entity": SUBJECT}],
     "kg_contradictions": [{"entity": None}],
     "find_paths": [{"source": SUBJECT, "target": ALIAS}, {"source": SUBJECT, "target": "absent"}],

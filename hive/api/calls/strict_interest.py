@@ -38,11 +38,12 @@ def notice_for(call: Call, place: object, remedy: str = _ELSEWHERE) -> str:
         is_partial = is_outside(place)
     else:
         told = "This node replicates only its strict interest"
-        is_partial = call.sees_everything or any(map(is_outside, _readable_prefixes(call)))
+        is_partial = call.sees_everything or any(map(is_outside, readable_prefixes(call)))
     return f"{told}, so memories may be missing or outdated; {remedy}." if is_partial else ""
 
 
-def _readable_prefixes(call: Call) -> list[str]:
+def readable_prefixes(call: Call) -> list[str]:
+    """Those of the caller's rights to read."""
     if call.caller.task:
         return [call.caller.task.prefix]
     return [each.prefix for each in call.chain.capabilities if each.actions & RECALL]

@@ -16,10 +16,11 @@ import hashlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, islice
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from hive.errors import ConfigError, StateError
-from hive.graph.model import Edge, Hop, Link, Scope
+from hive.graph.model import Edge, Hop, Link, Origin, Scope
+from hive.graph.query.suspended import SuspendedQueries
 from hive.graph.query.view import STEP_COUNT_MAX, Sharing, View, WorkLimitReached
 from hive.graph.query.walks import Graph, Variant
 from hive.graph.shapes import Summary
@@ -27,7 +28,6 @@ from hive.graph.storage.index import GraphIndex
 
 T = TypeVar("T")
 
-SUSPENDED_COUNT_MAX: Final = 2
 SUGGESTION_COUNT_MAX: Final = 20
 _EMPTY_DIGEST: Final = hashlib.sha256(b"hive/graph-answer").digest()
 _TAG_BYTES: Final = 8
@@ -62,6 +62,8 @@ class Page[T](NamedTuple):
     truncated: bool
     suggestions: tuple[Variant, ...] = ()
     summary: Summary | None = None
+    unknown_links: Sequence[Origin] = ()
+    """The authors of the links in scope that this release cannot decode."""
 
 
 class Query[T](NamedTuple):
@@ -89,11 +91,11 @@ def cursor_name[T](query: Query[T], scope: Scope) -> bytes:
         f"({query.label or query.run.__name__!a}, {query.arguments!a}, Scope(namespaces=(), "
         f"as_of_ms={scope.as_of_ms}, valid_at_ms={scope.valid_at_ms}, relation={scope.relation!a}, "
         f"include_invalidated={scope.include_invalidated}, hidden=frozenset()))"
-        f"{'+' if scope.follow else ''}"
+        f"{'+' if scope.follow else ''}{(scope.org, scope.authors) if scope.org else ''}"
     ).encode()
 
 
-class Pager:
+class Pager(SuspendedQueries):
     """Runs queries a page at a time. Call `reset` before the index changes."""
 
     def __init__(
@@ -102,29 +104,31 @@ class Pager:
         pause: Callable[[], None] = lambda: None,
     ) -> None:
         """Queries call `pause` regularly. Meanwhile others may run, and rows may be added."""
+        super().__init__()
         self._view = view
         self._pause = pause
-        self._suspended: dict[tuple[str, Scope], tuple[Result[Any], Iterator[Result[Any]]]] = {}
-        self._reset_count = 0
 
-    def reset(self) -> None:
-        self._suspended.clear()
-        self._reset_count += 1
+    def sharing(self, index: GraphIndex) -> Sharing:
+        """For a query that starts now."""
+        last_row, _ = index.newest_ahead() or (index.last_row, b"")
+        return Sharing(self._pause, last_row)
 
     def page(
         self, index: GraphIndex, scope: Scope, query: Query[T], count: int, cursor: str | None
     ) -> Page[T]:
-        last_row, _ = index.newest_ahead() or (index.last_row, b"")
+        sharing = self.sharing(index)
 
         def new_graph() -> Graph:
             view = self._view(index, scope, STEP_COUNT_MAX)
-            view.share_index(Sharing(self._pause, last_row))
+            view.share_index(sharing)
             return Graph(view)
 
         page = self._page(new_graph, query, count, cursor)
         if query.summarise and not cursor:
             page = page._replace(summary=query.summarise(new_graph(), page))
-        names = suggestions(new_graph(), query.names, is_empty=not page.items)
+        graph = new_graph()
+        page = page._replace(unknown_links=graph.view.unknown_link_origins())
+        names = suggestions(graph, query.names, is_empty=not page.items)
         if query.inner_names and scope.as_of_ms is not None:
             inner = dict.fromkeys(chain.from_iterable(map(query.inner_names, page.items)))
             suggested = {variant.name for variant in names}
@@ -139,14 +143,13 @@ class Pager:
     ) -> Page[T]:
         graph = new_graph()
         scope = graph.view.scope
-        reset_count = self._reset_count
+        watch = self.watch([scope])
         name = cursor_name(query, scope)
-        digest, key = _decode(name, cursor) if cursor else (_EMPTY_DIGEST, b"")
+        digest, key = read_cursor(name, cursor)
         found: list[Result[T]] = []
         is_stopped = False
         try:
-            suspended = self._suspended.pop((cursor or "", scope), None)
-            item, rest = suspended or self._start(graph, query, key)
+            item, rest = self.resume(cursor, watch) or self._start(graph, query, key)
             while item is not None and len(found) < count:
                 found.append(item)
                 key = item.key
@@ -164,11 +167,9 @@ class Pager:
             return Page(values, digest.hex(), None, truncated=True)
         if item is None:
             return Page(values, digest.hex(), None, truncated=False)
-        cursor = _encode(name, digest + key)
-        if not (query.seeks or scope.unlisted) and reset_count == self._reset_count:
-            self._suspended[cursor, scope] = item, rest
-            if len(self._suspended) > SUSPENDED_COUNT_MAX:
-                del self._suspended[next(iter(self._suspended))]
+        cursor = write_cursor(name, digest, key)
+        if not query.seeks:
+            self.suspend(cursor, watch, (item, rest))
         return Page(values, digest.hex(), cursor, truncated=True)
 
     def _start(
@@ -179,7 +180,7 @@ class Pager:
         else:
             items = query.run(graph, *query.arguments)
             if after and not any(item.key == after for item in items):
-                raise StateError("the cursor's position has left the answer", hint=_RESTART_HINT)
+                raise lost_position()
         return next(items, None), items
 
 
@@ -217,11 +218,19 @@ def _tag(query: bytes, state: bytes) -> bytes:
     return hashlib.sha256(query + state).digest()[:_TAG_BYTES]
 
 
-def _encode(query: bytes, state: bytes) -> str:
+def lost_position() -> StateError:
+    return StateError("the cursor's position has left the answer", hint=_RESTART_HINT)
+
+
+def write_cursor(query: bytes, digest: bytes, key: bytes) -> str:
+    state = digest + key
     return base64.urlsafe_b64encode(_tag(query, state) + state).decode()
 
 
-def _decode(query: bytes, cursor: str) -> tuple[bytes, bytes]:
+def read_cursor(query: bytes, cursor: str | None) -> tuple[bytes, bytes]:
+    """The digest so far, and the key of the last item. Raises `ConfigError` for another query's."""
+    if not cursor:
+        return _EMPTY_DIGEST, b""
     try:
         raw = base64.urlsafe_b64decode(cursor)
     except ValueError:

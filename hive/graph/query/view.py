@@ -140,7 +140,7 @@ class View:
         self._sparse_lookups: dict[tuple[str, End, str, str | None], list[_Row]] = {}
         """The results of lookups that passed over many rows, such as a hub's ended links."""
         self._is_heartbeat = f"l.row % {HEARTBEAT_ROW_COUNT} = 0"
-        self._names_sql = f"FROM names n WHERE {self._in_scope('n')}"
+        self._names_sql = f"FROM names n WHERE {self._in_scope('n')}{self._of_scope_org('n')}"
         self.has_names, self.has_links = index.db.execute(
             "SELECT EXISTS (SELECT 1 FROM names), EXISTS (SELECT 1 FROM links)"
         ).fetchone()
@@ -210,6 +210,18 @@ class View:
             sql += f" AND {written_ms} > CASE {table}.space {' '.join(cases)} ELSE -1 END"
         return sql
 
+    def _of_scope_org(self, table: str) -> str:
+        org = self.scope.org
+        return "" if org is None else f" AND +{table}.org = {self._index.orgs.get(org, -1)}"
+
+    def _of_signers(self) -> str:
+        """The conditions of the scope's `org` and `authors` on a link."""
+        if not (authors := self.scope.authors):
+            return self._of_scope_org("l")
+        origins = enumerate(self._index.origins)
+        numbers = (str(number) for number, origin in origins if origin.author in authors)
+        return f"{self._of_scope_org('l')} AND +l.origin IN ({','.join(numbers)})"
+
     def _binding(self, table: str) -> str:
         """An invalidation counts only in its target's namespace and from its organisation."""
         return f"""FROM invalidations i WHERE i.target = {table}.id AND i.org = {table}.org
@@ -219,7 +231,7 @@ class View:
         binding = self._binding("l")
         self._link_tables = f"""links l LEFT JOIN invalidations e
             ON e.row = (SELECT i.row {binding} ORDER BY i.valid_until, i.hlc, i.id LIMIT 1)"""
-        self._is_wanted = self._in_scope("l")
+        self._is_wanted = self._in_scope("l") + self._of_signers()
         if scope.relation is not None:
             self._is_wanted += " AND relation = :relation"
         # SQLite runs the first subquery once for a statement, and the second for each row.
@@ -443,12 +455,16 @@ class View:
 
     def namings(self, name: str) -> list[Naming]:
         """The statements about a name, oldest first."""
-        sql = f"SELECT entity, id, origin {self._names_sql} AND name = :name ORDER BY hlc, id"
         found = []
-        for entity, id, origin in self._execute(sql, {"name": name}):
+        for naming in self._namings(name):
             self.charge()
-            found.append(Naming(entity, id, self._index.origins[origin]))
+            found.append(naming)
         return found
+
+    def _namings(self, name: str) -> Iterator[Naming]:
+        sql = f"SELECT entity, id, origin {self._names_sql} AND name = :name ORDER BY hlc, id"
+        for entity, id, origin in self._execute(sql, {"name": name}):
+            yield Naming(entity, id, self._index.origins[origin])
 
     def with_namings(self, names: Iterable[str]) -> set[str]:
         """Those of a batch of names that have entity statements, in or out of scope."""
@@ -466,11 +482,29 @@ class View:
 
     def names_given_to(self, entity: str, org: str) -> Iterator[str]:
         """Every name that an organisation has made refer to an entity, now or formerly."""
-        sql = f"SELECT name {self._names_sql} AND entity = :entity AND org = :org"
-        values = {"entity": entity, "org": self._index.orgs[org]}
-        for (name,) in self._execute(sql, values):
+        for name in self._names_given_to(entity, org):
             self.charge()
             yield name
+
+    def _names_given_to(self, entity: str, org: str) -> Iterator[str]:
+        sql = f"SELECT name {self._names_sql} AND entity = :entity AND org = :org"
+        values = {"entity": entity, "org": self._index.orgs[org]}
+        return (name for (name,) in self._execute(sql, values))
+
+    def unknown_link_origins(self) -> list[Origin]:
+        """Where the scope has links whose body is of a later version than this release reads."""
+        following = "SELECT min(origin) FROM unknown_links WHERE origin > ?"
+        in_scope = f"""SELECT 1 FROM unknown_links l
+            WHERE origin = :origin AND {self._in_scope("l")}{self._of_signers()} LIMIT 1"""
+        found = []
+        number = -1
+        while (number := self._index.db.execute(following, (number,)).fetchone()[0]) is not None:
+            origin = self._index.origins[number]
+            self.note_work()
+            is_wanted = origin.namespace in self.readable and self.scope.org in (None, origin.org)
+            if is_wanted and self._execute(in_scope, {"origin": number}).fetchall():
+                found.append(origin)
+        return found
 
     def marks(self, targets: Sequence[str], now_ms: int, count: int) -> list[Mark]:
         """The newest `count` marks of each target, kind and organisation that hold at a time.

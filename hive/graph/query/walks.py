@@ -19,16 +19,15 @@ from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from typing import Any, Final, NamedTuple, TypeVar
 
-from hive.batches import batched
 from hive.graph.marks import CONTRADICTS, MarkKind, in_turns, stance_of
 from hive.graph.model import Direction, Edge, Hop, Intervals
 from hive.graph.query.entities import Entities
+from hive.graph.query.sorting import sorted_in_runs
 from hive.graph.query.view import SPELLINGS_PER_ORG, End, NameUse, View
 from hive.graph.words import corrected_terms, key_of, likeness, spelling, split_name
 
 T = TypeVar("T")
 
-SORT_COUNT: Final = 4_096
 NAMESAKES_PER_ORG: Final = 32
 """The names that are compared with an unknown one, for each of its words."""
 NAMES_PER_CORRECTION: Final = 8
@@ -399,12 +398,4 @@ class Graph:
         return self.entities.names(step.hop.org, step.far)
 
     def _sorted(self, items: Sequence[T], key: Callable[[T], Any] = lambda item: item) -> list[T]:
-        """A stable sort in short runs. One long sort would hold the GIL and the index."""
-        if len(items) <= SORT_COUNT:
-            return sorted(items, key=key)
-        runs = [sorted(run, key=key) for run in batched(items, SORT_COUNT)]
-        merged = []
-        for item in heapq.merge(*runs, key=key):
-            self.view.note_work()
-            merged.append(item)
-        return merged
+        return list(sorted_in_runs(items, self.view.note_work, key))

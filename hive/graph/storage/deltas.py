@@ -10,13 +10,14 @@ from typing import Final, Protocol
 
 from hive.errors import MalformedFrame
 from hive.memory.deltas.authority import org_in
-from hive.memory.deltas.bodies import Body, ForgetBody, parse_body_untrusted
+from hive.memory.deltas.bodies import Body, ForgetBody, LinkBodyV2, parse_body_untrusted
 from hive.memory.deltas.delta import Delta, Kind, commitment_of
 from hive.memory.deltas.log import Held, State
 from hive.memory.moved import FORGOTTEN_BEFORE_MOVE
 from hive.memory.reissue import drop_target
 from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId
+from hive.wire.schema import label_of_untrusted, version_of_untrusted
 
 PREFIX_BYTES: Final = 8
 
@@ -140,6 +141,17 @@ def is_from_move(forget: Delta) -> bool:
 
 def is_intact(delta: Delta) -> bool:
     return commitment_of(delta.body) == delta.header.commitment and delta.is_its_own
+
+
+def is_later_link(delta: Delta) -> bool:
+    """Whether it is a link whose body has a version that only a later release reads."""
+    if delta.header.kind != Kind.LINK or not is_intact(delta):
+        return False
+    try:
+        is_link = label_of_untrusted(delta.body) == LinkBodyV2.LABEL
+        return is_link and version_of_untrusted(delta.body) > LinkBodyV2.VERSION
+    except MalformedFrame:
+        return False
 
 
 def intact_body(delta: Delta) -> Body | None:

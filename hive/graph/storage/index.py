@@ -39,7 +39,7 @@ from hive.graph.marks import (
     stance_of,
 )
 from hive.graph.model import OPEN_END, Fact, Origin, fact_of
-from hive.graph.storage.deltas import Deltas, FetchedDeltas, intact_body
+from hive.graph.storage.deltas import Deltas, FetchedDeltas, intact_body, is_later_link
 from hive.graph.storage.expiries import SCHEMA as EXPIRIES_SCHEMA
 from hive.graph.storage.expiries import Expiries
 from hive.graph.storage.hidden import HiddenIds
@@ -59,7 +59,7 @@ from hive.protocol.ports import StoreReader, replaced_by, standing_for
 from hive.wire.clock import hlc_wall_ms
 
 FILE_NAME: Final = "graph.sqlite3"
-VERSION: Final = 6
+VERSION: Final = 7
 """A file of another version is rebuilt. Raise it when the schema or the indexed bodies change."""
 VERSION_WITH_GAPS: Final = -VERSION
 """The version while `ahead` has rows, which a release without that table would index twice."""
@@ -108,6 +108,15 @@ CREATE INDEX links_by_id ON links (substr(id, 1, 6));
 CREATE INDEX links_by_ends ON links (subject, object, lane, hlc);
 CREATE INDEX groups_by_subject ON links (subject, lane, relation, ends_at, hlc, fingerprint);
 CREATE INDEX groups_by_object ON links (object, lane, relation, ends_at, hlc, fingerprint);
+-- Pattern queries read only these two. They are partial, so that no other statement chooses them.
+CREATE INDEX relations_by_subject
+    ON links (relation, subject, object, org, space, hlc, origin, ends_at) WHERE origin >= 0;
+CREATE INDEX relations_by_object
+    ON links (relation, object, subject, org, space, hlc, origin, ends_at) WHERE origin >= 0;
+-- The links whose body has a later version than this release reads.
+CREATE TABLE unknown_links (
+    row INTEGER PRIMARY KEY, id BLOB, hlc INT, origin INT, space INT, org INT);
+CREATE INDEX unknown_links_by_origin ON unknown_links (origin, hlc);
 CREATE TABLE invalidations (
     row INTEGER PRIMARY KEY, id BLOB, hlc INT, origin INT, space INT, org INT,
     target BLOB, valid_until INT);
@@ -149,7 +158,7 @@ PRAGMA user_version = {VERSION};
 COMMIT;
 """
 
-_STATEMENT_TABLES: Final = ("links", "invalidations", "names", "marks")
+_STATEMENT_TABLES: Final = ("links", "unknown_links", "invalidations", "names", "marks")
 _ON_CONFLICT: Final = {
     "terms": """ON CONFLICT (key, lane, word_count, name)
         DO UPDATE SET first_hlc = excluded.first_hlc WHERE excluded.first_hlc < first_hlc"""
@@ -422,6 +431,8 @@ class GraphIndex:
                 if entity:
                     rows["names"].append((*common, entity, entity))
                     self._note_uses(names, lane, header.hlc, (entity, *aliases))
+            case None if is_later_link(delta):
+                rows["unknown_links"].append(common)
             case _ if content := content_of(body):
                 markings = memory_markings(delta, content)
         for each in markings:

@@ -81,13 +81,13 @@ def leads(entity: str | None, graph: Graph, page: Page[Any]) -> Summary:
     """For an empty answer, the relations that exist. Otherwise other spellings of its relation."""
     asked = graph.view.scope.relation
     if not page.items:
-        found = _existing_relations(entity, graph)
+        found = existing_relations(entity, graph)
     elif asked is None:
         found = []
     else:
         found = [
             entry
-            for entry in _existing_relations(entity, graph)
+            for entry in existing_relations(entity, graph)
             if entry["relation"] != asked and _is_same_relation(entry["relation"], asked)
         ]
     return {"other_relations": found} if found else {}
@@ -96,12 +96,12 @@ def leads(entity: str | None, graph: Graph, page: Page[Any]) -> Summary:
 def _unknown_relation(entity: str | None, graph: Graph) -> Summary:
     """The relations that exist, if the one asked for is not among them."""
     asked = graph.view.scope.relation
-    found = _existing_relations(entity, graph) if asked else []
+    found = existing_relations(entity, graph) if asked else []
     is_known = any(entry["relation"] == asked for entry in found)
     return {"other_relations": found} if found and not is_known else {}
 
 
-def _existing_relations(entity: str | None, graph: Graph) -> list[RelationCount]:
+def existing_relations(entity: str | None, graph: Graph) -> list[RelationCount]:
     """In both directions and at all valid times. The most similar to the scope's come first."""
     scope = graph.view.scope
     wider = replace(scope, relation=None, valid_at_ms=None, include_invalidated=True)

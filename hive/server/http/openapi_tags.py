@@ -26,6 +26,7 @@ OPERATIONS_BY_TAG: Final = {
         "kg_contradictions",
         "kg_invalidate",
         "kg_links",
+        "kg_match",
         "kg_query",
         "kg_timeline",
         "lineage",

@@ -120,6 +120,9 @@ _BY_OPERATION: Final = {
         "follow": "Join spellings and aliases",
         "disagreements": "Only disputed or conflicting links",
     },
+    "kg_match": _FILTERS
+    | _READING
+    | {"where": '{"?n":{"$gte":3}}', "select": "", "cursor": "", "proof": "Add signed links"},
 }
 
 

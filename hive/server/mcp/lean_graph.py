@@ -94,7 +94,7 @@ def _notes(result: Result, arguments: Mapping[str, Any]) -> Iterator[str]:
     if result["cursor"] and "relations" in result:
         yield "Counts cover all pages. For more links, give the cursor, a relation or limit=100."
     if arguments.get("relation") and arguments.get("depth", 1) > 1:
-        yield "The relation applies at every depth. For a chain of relations, use memory_recall."
+        yield "The relation applies at every depth. For a chain of relations, use memory_kg_match."
         if arguments.get("direction") == "both":
             yield "Each step went both ways, so siblings count too: give direction=in or out."
     has_leads = kinds or result.get("other_relations") or result.get("relations")

@@ -47,6 +47,17 @@ def described(schema: Schema, description: str) -> Schema:
     return schema | {"description": description} if description else _without_description(schema)
 
 
+def with_open_objects(schema: Schema) -> Schema:
+    """A schema whose nested objects do not list their keys, because another argument does."""
+    left_out = ("properties", "required", "additionalProperties")
+    found = {keyword: value for keyword, value in schema.items() if keyword not in left_out}
+    if "items" in found:
+        found["items"] = with_open_objects(found["items"])
+    if "anyOf" in found:
+        found["anyOf"] = list(map(with_open_objects, found["anyOf"]))
+    return found
+
+
 def _without_description(schema: Schema) -> Schema:
     return {keyword: value for keyword, value in schema.items() if keyword != "description"}
 

@@ -21,7 +21,7 @@ from hive.server.mcp.fitting import to_json
 from ..fixtures.mcp_host import connected, handshake_s
 from ..fixtures.program import init_home, programs, run
 
-LEAN_GOALS: Final = {"definitions": 6_000, "ten_hits": 1_600, "largest": 20_000}
+LEAN_GOALS: Final = {"definitions": 6_900, "ten_hits": 1_600, "largest": 20_000}
 HANDSHAKE_GOAL: Final = 0.6
 """Relative to the baseline."""
 PARTS: Final = (

@@ -81,6 +81,7 @@ def reads_of(served):
         "key_prefixes": ({"namespace": SPACE}, None),
         "kg_contradictions": ({}, link),
         "kg_links": ({}, link),
+        "kg_match": ({"match": ["Quince has ?illness"]}, link),
         "kg_query": ({"entity": "Quince"}, link),
         "kg_timeline": ({"entity": "Quince"}, link),
         "lineage": ({"id": served.child}, id),

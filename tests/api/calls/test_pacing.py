@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from hive.api.admin import data
 from hive.api.calls import pacing
 from hive.api.memories import reading
-from hive.graph.query import walks
+from hive.graph.query import sorting, walks
 from hive.node.presentation import views
 from hive.server.mcp import fitting
 from hive.store.lmdb.store import LmdbStore
@@ -103,7 +103,7 @@ def test_a_bundle_enters_ingress_in_batches_of_bounded_size(served, ids, monkeyp
 def test_slicing_changes_no_result(content, text, numbers):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(pacing, "TEXT_SLICE", 12)
-        patch.setattr(walks, "SORT_COUNT", 3)
+        patch.setattr(sorting, "SORT_COUNT", 3)
         encoded = trio.run(pacing.to_base64, content)
         assert encoded == base64.b64encode(content).decode()
         assert trio.run(pacing.from_base64, encoded) == content

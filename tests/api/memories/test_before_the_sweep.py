@@ -32,7 +32,7 @@ WORDS = [
 QUESTIONS = "Who repairs the harbour crane?", "Does Ada know which pump leaks at night?"
 ABOUT_THE_NODE = "cursor", "final", "freshness_age_ms", "warnings"
 SEARCHES = {"list", "search", "recall", "context", "taxonomy", "key_prefixes", "find_paths"}
-SEARCHES |= {"kg_links", "kg_query", "kg_timeline", "kg_contradictions"}
+SEARCHES |= {"kg_links", "kg_query", "kg_match", "kg_timeline", "kg_contradictions"}
 
 
 class History:
@@ -123,6 +123,7 @@ class History:
         yield "changes", {"from_start": True, "key_prefix": "a/"}
         yield "kg_links", {"count": 4}
         yield "kg_contradictions", {}
+        yield "kg_match", {"match": ["?who repairs+ ?what"], "proof": True}
         yield "find_paths", {"source": "Ada", "target": "pump"}
         for namespace in (KEPT, CHAT):
             yield "key_prefixes", {"namespace": namespace, "delimiter": "/", "count": 2}

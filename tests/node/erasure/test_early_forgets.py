@@ -38,6 +38,7 @@ SEARCHES = [
     ("kg_query", {"entity": DORA, "reach": "federation"}),
     ("kg_timeline", {"entity": DORA}),
     ("kg_links", {}),
+    ("kg_match", {"match": ["?who in ?town"], "proof": True}),
     ("dashboard_search", {"text": DORA}),
     ("subject_export", {"term": DORA}),
 ]

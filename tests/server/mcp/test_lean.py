@@ -24,7 +24,7 @@ def lean(served, request):
 
 def test_the_definitions_are_short_and_list_only_real_arguments(lean):
     listed = lean.request("tools/list")["tools"]
-    assert len(listed) == 11
+    assert len(listed) == 12
     assert len(json.dumps(listed)) <= LEAN_GOALS["definitions"]
     in_project = [each.listing for each in lean_tools(in_project=True).values()]
     assert len(json.dumps(in_project)) <= LEAN_GOALS["definitions"]

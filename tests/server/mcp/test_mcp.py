@@ -71,7 +71,7 @@ def test_every_core_tool_works_on_every_transport(served, way):
     async def main():
         async with connect() as client:
             hints = {tool.name: tool.annotations for tool in (await client.list_tools()).tools}
-            assert len(hints) == 12
+            assert len(hints) == 13
             assert hints["memory_recall"].read_only_hint
             assert hints["memory_forget"].destructive_hint
             assert set((await use(client, "capabilities"))["operations"]) == set(hints)
@@ -91,6 +91,7 @@ def test_every_core_tool_works_on_every_transport(served, way):
             await use(client, "link", subject="pump", relation="in", object="hall")
             (link,) = (await use(client, "kg_query", entity="pump"))["links"]
             assert link["untrusted"] is False
+            assert (await use(client, "kg_match", match=["pump in ?x"]))["rows"] == [["hall"]]
             await use(client, "delete", id=id)
             assert (await use(client, "list"))["memories"] == []
             with pytest.raises(MCPError, match="profile"):

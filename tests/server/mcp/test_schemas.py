@@ -12,8 +12,8 @@ from hive.server.mcp.tools import tools
 from tests.server.mcp.test_arguments import Host
 
 ID = "abcdef"
-CORE_CHARACTERS_MAX = 16_000
-"""About 5,000 tokens of SmolLM2, which is half of what release 0.10 needed."""
+CORE_CHARACTERS_MAX = 18_500
+"""About 5,700 tokens of SmolLM2. Release 0.10 needed 10,000."""
 
 
 def test_no_schema_has_a_repetition_for_a_grammar():

@@ -431,6 +431,7 @@ AGENT_CALLS = {
     "kg_invalidate": _with("id", Samples.link),
     "kg_links": HERE | PAGE,
     "kg_query": {"entity": "pump", **HERE, **PAGE},
+    "kg_match": {"match": ["pump in+ ?place"], "proof": True, **HERE, **PAGE},
     "kg_timeline": {"entity": "pump", **HERE, **PAGE},
     "kg_contradictions": {"entity": "pump", **HERE, **PAGE},
     "find_paths": {"source": "hall", "target": "cellar", **HERE, **PAGE},
