@@ -6,7 +6,8 @@ read log, and then passes the `ReadGate`. These invariants hold for every operat
 - No handler runs with invalid arguments, or for a caller that may not call it.
 - The gate is the last step. Nothing is awaited between it and the answer, so a forget or a
   revocation cannot arrive in between.
-- A call whose answer is outdated runs again only if it changes nothing.
+- A call runs again only if it changes nothing: when its answer is outdated, or has had to wait for
+  room in the node's `AnswerBudget`.
 - `ConfigError` and `DeltaTooLarge` mean that nothing was written. After a partial write, they are
   replaced by a `StateError` that counts the stored writes.
 """
@@ -227,8 +228,12 @@ class Api:
             if found.agents and turns.current() is None:
                 turn = await self._take_turn(found, named, caller, patience)
             is_change = not found.read_only and (found.agents or found.name in _CREATING)
+            run = partial(self._run_audited, found, arguments, caller, before_answer)
+            # A hook must answer while its user waits, and `context` bounds its own answer.
+            if turn and found.is_read and not found.is_feed and found.name != "context":
+                run = partial(self.node.answer_budget.run, turn, run)
             with self.node.write_gate.writing() if is_change else nullcontext():
-                result = await self._run_audited(found, arguments, caller, before_answer)
+                result = await run()
         except Exception as error:
             self._observe(found, named, caller, began_at, error)
             raise

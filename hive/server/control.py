@@ -35,6 +35,7 @@ from hive.api.errors import to_plain
 from hive.api.registry import find_operation
 from hive.api.service import Api
 from hive.errors import HiveError, MalformedFrame, StateError, StoreError, TransportError
+from hive.node.concurrency.answer_budget import Claim
 from hive.node.concurrency.connections import Use
 from hive.node.concurrency.turns import Patience
 from hive.node.node import Node
@@ -149,7 +150,8 @@ class _Session:
                 with trio.CancelScope(shield=True) as scope:
                     answering.add(scope)
                     try:
-                        await self._send(await self._answer(line))
+                        with Claim(self._api.node.answer_budget):
+                            await self._send(await self._answer(line))
                     finally:
                         answering.remove(scope)
                 if self._has_borrowed_slot:

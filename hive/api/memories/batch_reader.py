@@ -26,6 +26,7 @@ from hive.api.graph.evidence import mark_memories
 from hive.batches import batched
 from hive.memory.deltas.log import Held, State
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.node.concurrency.answer_budget import note_loaded
 from hive.node.concurrency.pacing import paced_map
 from hive.node.coordination.requests import is_coordinated
 from hive.node.facades.rendering import Provenances
@@ -58,8 +59,13 @@ async def read_memories(
     """The readable, live memories among these ids, in order. `wanted` dates their evidence."""
     provenances: Provenances = {}
     memories: list[Memory] = []
+    size = 0
+    remaining_count = len(ids)
     async with aclosing(call.batches(ids, with_proof=False)) as batches:
         async for deltas in batches:
+            size += sum(len(held.delta.body) for held in deltas)
+            remaining_count -= len(deltas)
+            note_loaded(size, remaining_count)
             shown = live_memories(call, deltas, provenances)
             memories += [memory for memory, _ in shown]
             if detail is Detail.FULL:

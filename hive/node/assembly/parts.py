@@ -11,6 +11,7 @@ from hive.addresses import format_address
 from hive.custody.file import FileKeyring
 from hive.errors import HiveError, ResourceError
 from hive.node.approvals.held_review import HeldReview
+from hive.node.concurrency.answer_budget import AnswerBudget
 from hive.node.concurrency.connections import ConnectionSlots, file_limit
 from hive.node.concurrency.turns import CallQueue
 from hive.node.config import NodeConfig
@@ -121,6 +122,7 @@ class NodeParts:
     # Storage.
     indexer: Indexer
     calls: CallQueue
+    answer_budget: AnswerBudget
     graph: GraphIndexer
     claim_names: ClaimNames
     key_outcomes: Outcomes

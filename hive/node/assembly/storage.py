@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from hive.node.approvals.held_review import HeldReview
 from hive.node.assembly.parts import NodeParts
+from hive.node.concurrency.answer_budget import AnswerBudget
 from hive.node.concurrency.turns import CallQueue
 from hive.node.config import MIB, cache_folder
 from hive.node.coordination.claim_names import ClaimNames
@@ -65,6 +66,7 @@ def build_indexer(node: NodeParts) -> None:
         is_local=is_local,
     )
     node.calls = CallQueue(1 if is_local and not reranker else PARALLEL_CALL_COUNT)
+    node.answer_budget = AnswerBudget()
 
 
 def build_recall(node: NodeParts) -> None:

@@ -22,6 +22,8 @@ from starlette.types import ASGIApp, Message, Scope
 
 HEAD_BYTES_MAX: Final = 16 * 1_024
 RECEIVE_BYTES: Final = 64 * 1_024
+JOINED_BYTES_MAX: Final = 2**20
+"""A longer body is sent after its head, because joining them would copy it."""
 BODY_BUFFERED: Final = "hive.body_buffered"
 """A key of the scope: true if the whole body arrived with the head, so reading it cannot block."""
 STREAM_PATH: Final = "/v1/changes/stream"
@@ -151,11 +153,11 @@ class DirectServer:
         if self._is_chunked:
             body = b"%x\r\n%b\r\n" % (len(body), body) if body else b""
             body += b"" if message.get("more_body") else b"0\r\n\r\n"
-        data = self._head + body
+        parts = [self._head + body] if len(body) <= JOINED_BYTES_MAX else [self._head, body]
         self._head = b""
-        if data:
-            with suppress(*_CLOSED):  # the next read fails too, and ends the connection
-                await self._stream.send_all(data)
+        with suppress(*_CLOSED):  # the next read fails too, and ends the connection
+            for part in filter(None, parts):
+                await self._stream.send_all(part)
         self._is_answered = not message.get("more_body", False)
 
     def _response_head(self, status: int, headers: list[tuple[bytes, bytes]]) -> bytes:

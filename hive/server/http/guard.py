@@ -26,6 +26,7 @@ from hive.errors import (
     TransportError,
     Unauthenticated,
 )
+from hive.node.concurrency.answer_budget import Claim
 from hive.node.concurrency.turns import Overloaded
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
@@ -90,7 +91,8 @@ class Guard:
             with nullcontext() if is_exempt else Admission(self._api.node, account, scope):
                 self._check_rate(account)
                 await exchange.read_body(int(headers.get("content-length", 0)), limit)
-                await app(scope, exchange.receive, exchange.send)
+                with Claim(self._api.node.answer_budget):
+                    await app(scope, exchange.receive, exchange.send)
         except (HiveError, Rejected) as error:
             if isinstance(error, Overloaded):
                 self._api.node.driver.metrics.counts["http_calls_shed"] += 1
