@@ -88,9 +88,10 @@ def _serves_hosts(home: Path) -> bool:
     """Whether hosts were installed or hooks have run here, or the home is one of `hive mcp`."""
     import tomllib
 
+    from hive.decoding import decode_text
     from hive.memory.projects import UNNAMED_ORG
 
-    settings = tomllib.loads((home / "config.toml").read_text(encoding="utf-8-sig"))
+    settings = tomllib.loads(decode_text((home / "config.toml").read_bytes()))
     is_personal = UNNAMED_ORG in settings.get("namespace", "").split("/")
     has_no_port = settings.get("udp_port") == settings.get("tls_port") == 0
     return (home / "mcp").exists() or (

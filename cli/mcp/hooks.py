@@ -8,6 +8,7 @@ import re
 import zlib
 from typing import TYPE_CHECKING, Any, BinaryIO, Final, NamedTuple
 
+from hive.decoding import decode_text
 from hive.errors import ConfigError, Refused
 from hive.node.layout import CONFIG_FILE
 from hive.server.mcp.excerpts import BYTES_PER_TOKEN
@@ -47,7 +48,7 @@ def read_event(stream: BinaryIO) -> Event:
     """From a host's JSON object. Any other input is a prompt."""
     if len(untrusted := stream.read(INPUT_BYTES_MAX + 1)) > INPUT_BYTES_MAX:
         raise ConfigError(f"the hook's input exceeds {INPUT_BYTES_MAX} bytes", hint="shorten it")
-    text = untrusted.decode("utf-8-sig", "replace")
+    text = decode_text(untrusted, errors="replace")
     try:
         event = json.loads(text)
     except ValueError, RecursionError:

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import click
 
+from hive.decoding import decode_text
 from hive.errors import ConfigError
 
 from ..common.flags import typed_flags, warn
@@ -41,7 +42,7 @@ def rows_file(folder: Path | None, rows: Path | None) -> Path | None:
 
 def read_case(case_file: Path) -> Any:
     try:
-        text = case_file.read_text(encoding="utf-8")
+        text = decode_text(case_file.read_bytes())
     except OSError, UnicodeDecodeError:
         hint = "`hive simulate run --case FILE` writes one"
         raise ConfigError(f"{case_file}, line 1: not a case file", hint=hint) from None

@@ -7,6 +7,7 @@ import stat
 from collections.abc import Callable
 from typing import Final
 
+from hive.decoding import decode_text
 from hive.errors import ConfigError
 
 VARIABLE: Final = "HIVE_PIN_FD"
@@ -63,4 +64,8 @@ def checked(secret: str, source: str) -> str:
 
 
 def _decoded(content: bytes, source: str) -> str:
-    return checked(content.decode("utf-8-sig", "surrogateescape").rstrip("\r\n"), source)
+    try:
+        secret = decode_text(content).rstrip("\r\n")
+    except UnicodeDecodeError:
+        secret = ""  # refused below, without the error, which quotes the content
+    return checked(secret, source)

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX, TAG_BYTES_MAX, TAG_COUNT_MAX
 from hive.memory.deltas.metadata import METADATA_BYTES_MAX, encode_metadata
+from hive.truncation import truncate_utf8
 
 _BYTES_MAX: Final = {
     "title": NAME_TEXT_BYTES_MAX,
@@ -36,8 +37,9 @@ def fit(values: dict[str, Any]) -> Iterator[str]:
 
 def _truncated(text: str, bytes_max: int) -> str | None:
     """The start of a text that is too long; None if it fits."""
-    content = unicodedata.normalize("NFC", text).encode()
-    return content[:bytes_max].decode(errors="ignore") if len(content) > bytes_max else None
+    normal = unicodedata.normalize("NFC", text)
+    start = truncate_utf8(normal, bytes_max)
+    return start if start != normal else None
 
 
 def _smallest_members(metadata: dict[str, Any]) -> dict[str, Any]:

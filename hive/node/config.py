@@ -6,6 +6,7 @@ setting turns off a check.
 
 from __future__ import annotations
 
+import codecs
 import dataclasses
 import os
 import re
@@ -20,6 +21,7 @@ from hive import system
 from hive.addresses import parse_address, parse_advertised, parse_seed
 from hive.custody import outside
 from hive.custody.keyfile import write_private
+from hive.decoding import decode_text
 from hive.errors import ConfigError
 from hive.files import replace_file
 from hive.lazy_dataclass import dataclass
@@ -504,7 +506,7 @@ def embedder_key(settings: NodeConfig, home: Path) -> str:
     hint = f"put only the key in {PREFIX}EMBEDDER_KEY, or in the file that embedder_key_file names"
     if not key and settings.embedder_key_file:
         try:
-            key = read_path(settings.embedder_key_file, home).read_text("utf-8-sig")
+            key = decode_text(read_path(settings.embedder_key_file, home).read_bytes())
         except (OSError, ValueError, RuntimeError) as error:  # the name may be a misplaced key
             message = f"cannot read embedder_key_file ({type(error).__name__})"
             raise ConfigError(message, hint=hint) from None
@@ -520,7 +522,7 @@ def cache_folder() -> Path:
 
 def _from_file(path: Path) -> dict[str, Any]:
     try:
-        plain = tomllib.loads(path.read_text(encoding="utf-8-sig"))
+        plain = tomllib.loads(decode_text(path.read_bytes()))
     except FileNotFoundError:
         raise absent(path) from None
     except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
@@ -590,15 +592,19 @@ def add_missing(path: Path, settings: Mapping[str, Any]) -> None:
     """Appends the settings that a file lacks, atomically and durably. Its own text stays."""
     present = _from_file(path) if path.exists() else {}
     if missing := {name: value for name, value in settings.items() if name not in present}:
-        before = path.read_bytes() + b"\n# Added by hive.\n" if path.exists() else _HEADING.encode()
-        write_private(path, before + _toml(missing).encode())
+        before = _HEADING
+        if path.exists():
+            content = path.read_bytes()
+            mark = "\ufeff" if content.startswith(codecs.BOM_UTF8) else ""
+            before = f"{mark}{decode_text(content)}\n# Added by hive.\n"
+        write_private(path, (before + _toml(missing)).encode())
 
 
 def write(path: Path, config: NodeConfig, layout: Path | None = None) -> None:
     """Saves the settings. The file keeps its comments and mode, or gets those of `layout`."""
     layout = layout or path
     try:
-        text = _edited(layout.read_bytes().decode("utf-8-sig"), config)
+        text = _edited(decode_text(layout.read_bytes()), config)
     except FileNotFoundError, ValueError:  # a new file, or one that does not parse
         text = as_text(config)
     mode = None

@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, Final
 
+from hive.decoding import decode_text
 from hive.errors import ConfigError
 from hive.importers.text import decode
 from hive.memory.namespaces import is_namespace
@@ -347,7 +348,7 @@ def load(name: str) -> Scenario:
     """Loads a scenario by name or path. Raises `ConfigError` if it is missing or invalid."""
     path = SCENARIOS / f"{name}.toml" if name in names() else read_path(name)
     try:
-        text = path.read_text(encoding="utf-8-sig")
+        text = decode_text(path.read_bytes())
     except OSError, UnicodeDecodeError:
         hint = "pass a TOML file (see `hive simulate template`), or one of: " + ", ".join(names())
         raise ConfigError(f"unknown scenario {name}", hint=hint) from None

@@ -27,6 +27,7 @@ from typing import Final, NamedTuple, TypeVar
 import numpy as np
 from numpy.typing import NDArray
 
+from hive.decoding import decode_text
 from hive.errors import ConfigError
 from hive.search.answers.features import Words, read_words, split
 from hive.search.answers.topics import HIDDEN
@@ -126,7 +127,7 @@ class Group(NamedTuple):
 
 def read_lines(file: Path) -> Iterator[list[list[str]]]:
     """The items of each field of each line. A blank line has no fields."""
-    for number, line in enumerate(file.read_text(encoding="utf-8-sig").splitlines(), 1):
+    for number, line in enumerate(decode_text(file.read_bytes()).splitlines(), 1):
         fields = [each.split(" | ") for each in line.split(" || ")] if line.strip() else []
         has_words = all(any(map(str.isalnum, text)) for text in chain(*fields))
         if len(fields) not in (0, 3, 4) or not has_words:

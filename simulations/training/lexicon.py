@@ -17,6 +17,7 @@ import numpy as np
 import torch
 from transformers import AutoModel, AutoTokenizer
 
+from hive.decoding import decode_text
 from hive.search.answers import lexicon
 from hive.search.answers.features import Floats, normalised, runs
 from hive.search.embedders.hub import MULTILINGUAL_MODEL, TOKENIZER
@@ -51,7 +52,7 @@ def fact_words(facts: Path) -> dict[str, str]:
     counts, spellings = Counter[str](), dict[str, str]()
     for file in sorted(facts.rglob("*.txt")):
         separator = "\n\n" if file.parent.name in BY_SUBJECT else "\n"
-        for subject in file.read_text(encoding="utf-8-sig").split(separator):
+        for subject in decode_text(file.read_bytes()).replace("\r\n", "\n").split(separator):
             words = [word for _, word in runs(subject) if len(word) > 1 and _is_word(word)]
             counts.update({word.lower() for word in words})
             for word in words:

@@ -23,7 +23,10 @@ def test_software_keys_keep_the_released_file_format():
 def test_a_pin_file_is_private_and_holds_one_line(tmp_path):
     path = secret_file(tmp_path / "pin", "\ufeff1234\r")
     assert pins.from_file(path)[0] == "1234"
-    for content in (b"", b"12\n34", b"\xff", b"1" * 5_000, "1234".encode("utf-16")):
+    path.write_bytes("1234\r\n".encode("utf-16"))
+    assert pins.from_file(path)[0] == "1234"
+    too_long = ("1" * 5_000).encode("utf-16")
+    for content in (b"", b"12\n34", b"\xff", b"1" * 5_000, "1234".encode("utf-16-le"), too_long):
         path.write_bytes(content)
         with pytest.raises(ConfigError, match="does not contain"):
             pins.from_file(path)

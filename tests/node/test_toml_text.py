@@ -18,6 +18,15 @@ def test_a_change_keeps_the_comments_and_the_mode(tmp_path: Path) -> None:
     assert (moved.read_text(), moved.stat().st_mode & 0o777) == (file.read_text(), 0o600)
 
 
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_settings_are_added_to_a_file_with_a_byte_order_mark(tmp_path, encoding) -> None:
+    (file := tmp_path / "config.toml").write_text("# Zoë's\r\nudp_port = 1", encoding)
+    config.add_missing(file, {"udp_port": 2, "tls_port": 3})
+    settings = config.load(file, {})
+    assert (settings.udp_port, settings.tls_port) == (1, 3)
+    assert file.read_text("utf-8-sig").startswith("# Zoë's\n")
+
+
 @pytest.mark.parametrize("last_comma", ["", ","])
 @pytest.mark.parametrize("hosts", ["", "a", "b", "c", "abc", "cab", "acb", "ac", "cb", "cde"])
 def test_a_changed_list_keeps_the_comments_inside_it(tmp_path, hosts, last_comma) -> None:

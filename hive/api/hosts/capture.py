@@ -33,6 +33,7 @@ from hive.node.node import Node
 from hive.node.postponed import Feature
 from hive.node.projects.off_periods import said_while_off
 from hive.protocol.ports import PutMeta
+from hive.truncation import truncate_utf8
 from hive.wire.ids import DeltaId, Digest, RecordId
 
 _LOCK: Final = Digest(b"capture")
@@ -131,7 +132,7 @@ async def _save(node: Node, entries: Sequence[PutMeta]) -> None:
 
 def _stored_text(text: str) -> str:
     """A mask can be longer than a short password."""
-    return masked(text).encode()[:TEXT_BYTES_MAX].decode(errors="ignore")
+    return truncate_utf8(masked(text), TEXT_BYTES_MAX)
 
 
 async def _update_history(node: Node, prefix: str, namespace: str) -> None:

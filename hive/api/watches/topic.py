@@ -35,6 +35,7 @@ from hive.node.concurrency.pacing import paced_map
 from hive.node.concurrency.turns import LaneKey
 from hive.protocol.reach.kinds import RecallQuestion, pack_time
 from hive.search.backend import Query
+from hive.truncation import truncate_utf8
 from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId
 
@@ -187,7 +188,7 @@ class Topic(EventReader):
         report, follow_up = gathering.report(), Gathering(call, self._prefix, REMOTE_TIMEOUT_S)
         follow_up.follow_up(report)
         everywhere = RemoteEvidence(call, follow_up, scope_of(call, ()), call.now_ms)
-        words = self._query.encode()[:NAME_TEXT_BYTES_MAX].decode(errors="ignore")
+        words = truncate_utf8(self._query, NAME_TEXT_BYTES_MAX)
         await everywhere.read(read, [each.held.delta for each in matches], [(WORDS, words)])
         self._remote = everywhere.fetched
         new = [

@@ -22,6 +22,7 @@ from hive.client.client import Client
 from hive.client.previews import preview
 from hive.errors import ConfigError, NotFound, NotPermitted, NotYetDurable
 from hive.memory.parts import PART_CHARACTERS, PART_SUFFIX, PARTS_FIELD, listed_parts, parts_prefix
+from hive.truncation import truncate_utf8
 
 ScopeId = str | Sequence[str] | None
 
@@ -271,7 +272,7 @@ def well_formed(text: str) -> str:
 
 def shortened(text: str, bytes_max: int) -> str:
     """The start of a text that fits this many bytes of UTF-8."""
-    return well_formed(text[:bytes_max]).encode()[:bytes_max].decode(errors="ignore")
+    return truncate_utf8(well_formed(text[:bytes_max]), bytes_max)
 
 
 def key_prefix_of(*ids: str) -> str:

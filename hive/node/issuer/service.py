@@ -52,6 +52,7 @@ from hive.protocol.policy.vouching import Vouching
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.protocol.roster.nodes import NodeRoster
 from hive.protocol.state.confirmation import CONFIRM_HINT, Confirmation
+from hive.truncation import truncate_utf8
 from hive.trust.capability import Capability
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.crypto.keys import PublicKey, is_sound, verify
@@ -820,4 +821,4 @@ def _for_requester(error: HiveError) -> str:
     if isinstance(error, CustodyUnavailable):
         return DEVICE_UNAVAILABLE
     text = f"{error} ({error.hint})" if error.hint else str(error)
-    return text.encode()[:_REFUSAL_BYTES_MAX].decode(errors="ignore")
+    return truncate_utf8(text, _REFUSAL_BYTES_MAX)

@@ -29,6 +29,7 @@ from hive.protocol.erasure.receipts import erasable
 from hive.protocol.policy.held_outcomes import NOTE_BYTES_MAX
 from hive.protocol.policy.held_writes import DropWrite
 from hive.protocol.policy.queued_writes import ChangeOutbox, Queued, QueuedWrite
+from hive.truncation import truncate_utf8
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, FederationId, RecordId
 
@@ -119,7 +120,7 @@ class Outbox:
     async def refuse(self, writes: Iterable[Queued], reason: str) -> None:
         """Keeps writes that cannot be sent, and reports them."""
         if writes := [each for each in writes if each.id in self.entries]:
-            reason = reason.encode()[:NOTE_BYTES_MAX].decode(errors="ignore")
+            reason = truncate_utf8(reason, NOTE_BYTES_MAX)
             await self.amend(writes, refusal=reason, action=b"")
             id = writes[0].id.hex()[:12]
             self._node.log.write("warning", "queued_write_refused", id=id, reason=reason)

@@ -15,6 +15,7 @@ from typing import Annotated, Final, NamedTuple, TypeAlias
 
 from hive.errors import ConfigError, MalformedFrame, StateError
 from hive.lazy_dataclass import dataclass
+from hive.truncation import truncate_utf8
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.identity.invite import (
     EnrolmentRequest,
@@ -309,7 +310,7 @@ class InviteLedger:
         while name in reserved or self._facts.is_name_taken(name):
             number += 1
             suffix = f"-{number}"
-            name = base.encode()[: NAME_BYTES_MAX - len(suffix)].decode(errors="ignore") + suffix
+            name = truncate_utf8(base, NAME_BYTES_MAX - len(suffix)) + suffix
         return name
 
     def export(self) -> tuple[bytes, ...]:

@@ -15,6 +15,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from hive.decoding import decode_text
 from hive.errors import ConfigError
 from hive.graph.model import Fact, checked_fact, parse_time
 
@@ -118,7 +119,7 @@ def _read_yago(file: Path) -> GraphSets:
 
 
 def _rows(file: Path) -> list[list[str]]:
-    lines = file.read_text(encoding="utf-8-sig").split("\n")
+    lines = decode_text(file.read_bytes()).replace("\r\n", "\n").split("\n")
     return [line.split("\t") for line in lines if line]
 
 

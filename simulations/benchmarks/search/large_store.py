@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -16,6 +15,7 @@ from typing import Any, Final, NamedTuple
 
 from hive.batches import batched
 from hive.client.client import Client
+from hive.decoding import decode_text
 from hive.errors import ConfigError
 from hive.node import clocks
 from hive.testbed.federation import COMMONS
@@ -197,8 +197,7 @@ def measure_large(
 def read_texts(file: Path, count_min: int) -> list[str]:
     """The lines of a Unicode file that are not blank."""
     try:
-        content = file.read_bytes()
-        lines = content.decode(json.detect_encoding(content)).splitlines()
+        lines = decode_text(file.read_bytes()).splitlines()
     except (OSError, UnicodeError) as error:
         raise ConfigError(f"cannot read {file}: {error}", hint="name a UTF-8 file") from None
     texts = list(filter(None, map(str.strip, lines)))
