@@ -9,15 +9,28 @@ const hive = createClient<paths>({
   headers: { Authorization: `Bearer ${process.env.HIVE_TOKEN}` },
 });
 
-const stored = await hive.POST("/v1/remember", {
-  body: { text: "Pump seven was replaced in May", key: "pumps/7", metadata: { hall: 2 } },
-});
-if (stored.error) throw new Error(`${stored.error.detail}: ${stored.error.hint}`);
-
-const found = await hive.POST("/v1/recall", {
-  body: { text: "which pump is new?", where: { hall: { $gte: 2 } } },
-});
-if (found.error) throw new Error(`${found.error.detail}: ${found.error.hint}`);
-for (const hit of found.data.hits) {
-  console.log(`${hit.text} (${hit.author_name} of ${hit.org_name})`);
+/** The result of a call that succeeded. */
+function must<T>(answer: { data?: T; error?: { detail: string; hint: string } }): T {
+  if (answer.data === undefined) throw new Error(`${answer.error?.detail}: ${answer.error?.hint}`);
+  return answer.data;
 }
+
+const tags = ["typescript-example"];
+for (const text of ["Pump seven was replaced in May", "Gate three is shut"]) {
+  must(await hive.POST("/v1/remember", { body: { text, tags, metadata: { hall: 2 } } }));
+}
+
+const question = { text: "which pump is new?", tags, where: { hall: { $gte: 2 } } };
+const [best] = must(await hive.POST("/v1/recall", { body: question })).hits;
+console.log(`${best.text} (${best.author_name}, ${new Date(best.admitted_at_ms).toISOString()})`);
+
+const ids: string[] = [];
+let cursor: string = "";
+do {
+  const page = must(await hive.POST("/v1/list", { body: { tags, count: 1, cursor } }));
+  ids.push(...page.memories.map((memory) => memory.id));
+  cursor = page.cursor;
+} while (cursor);
+
+must(await hive.POST("/v1/forget", { body: { ids } }));
+console.log(`Forgot ${ids.length} memories.`);

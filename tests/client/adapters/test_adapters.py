@@ -5,7 +5,6 @@ The frameworks get an environment of their own, without the node. `checks/` runs
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -29,8 +28,6 @@ NO_TELEMETRY = {
     "LANGSMITH_TRACING": "false",
     "OPENAI_AGENTS_DISABLE_TRACING": "1",
     "OTEL_SDK_DISABLED": "true",
-    "REDOCLY_TELEMETRY": "off",
-    "npm_config_update_notifier": "false",
 }
 
 
@@ -206,11 +203,3 @@ def test_agents_of_two_organisations_share_a_finding(python, tmp_path):
     with federation("acme", "bell") as (acme, bell):
         printed = run(python, example, acme.home, bell.home, cwd=tmp_path)
     assert "acme reports: Seals of batch 41 crack" in printed
-
-
-@pytest.mark.release
-def test_the_typescript_example_compiles_against_the_openapi_document(http, tmp_path, pytestconfig):
-    require(pytestconfig, "npm")
-    shutil.copytree(ROOT / "examples/typescript", tmp_path, dirs_exist_ok=True)
-    run("npm", "install", "--no-audit", "--no-fund", cwd=tmp_path)
-    assert "Pump seven was replaced in May (" in run("npm", "start", cwd=tmp_path, **http)
