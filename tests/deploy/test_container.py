@@ -91,6 +91,10 @@ def test_the_image_builds_with_an_extra_and_runs_a_node(buildah_command, tmp_pat
             node.terminate()
     assert not is_healthy()
 
+    notes = "mkdir notes && cd notes && echo Public > a.md && echo Secret > b.md"
+    run(*inside, "sh", "-c", f"{notes} && echo b.md > .gitignore")
+    assert json.loads(run(*hive, "import", "notes", "--json"))["imported"] == 1
+
     (store := tmp_path / "store").mkdir()
     os.chown(store, 7440, 7440)
     run(*inside[:-2], f"--volume={store}:/mnt", *inside[-2:], "cp", "-a", "node/store/.", "/mnt")
