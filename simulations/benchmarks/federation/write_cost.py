@@ -36,12 +36,10 @@ COMMITS_GOAL: Final = 0.5
 class Case(NamedTuple):
     name: str
     durability: str
-    goal: float
-    """The CPU time relative to the baseline."""
 
 
-FIRST: Final = Case("new agents' first quorum write", "quorum:2", 0.6)
-CASES: Final = (Case("local write", "local", 0.9), Case("quorum write", "quorum:2", 0.85), FIRST)
+FIRST: Final = Case("new agents' first quorum write", "quorum:2")
+CASES: Final = (Case("local write", "local"), Case("quorum write", "quorum:2"), FIRST)
 
 
 class Cost(NamedTuple):

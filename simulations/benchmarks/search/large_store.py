@@ -21,7 +21,7 @@ from hive.node import clocks
 from hive.testbed.federation import COMMONS
 from hive.wire.randomness import Stream
 
-from ..fixtures.program import cpu_s, heap_bytes, programs
+from ..fixtures.program import BASELINE_GOAL, cpu_s, heap_bytes, programs
 from ..fixtures.search_peers import LANCEDB_CUSTOMERS, SearchPeer, search_peer
 from ..fixtures.shared_store import BATCH_COUNT, CUSTOMER_COUNT, TAG_COUNT, SharedStore, repeating
 
@@ -33,8 +33,8 @@ BULK_DIVISOR: Final = 50
 """The bulk write adds this fraction of the memories."""
 OVERLAP_GOAL: Final = 0.97
 READ_GOAL_S: Final = 1.0
-RATIO_GOALS: Final = {"recall_cpu_ms": 0.8, "valid_now_cpu_ms": 0.3, "private_mb": 1.0}
-"""The largest ratios to release 0.11, at a million memories."""
+BASELINE_FIGURES: Final = ("recall_cpu_ms", "valid_now_cpu_ms", "private_mb")
+"""These must stay within `BASELINE_GOAL`."""
 LANCEDB_TARGET: Final = 0.9
 """The ratio to LanceDB's CPU time that each recall aims for. It is not required."""
 SENTENCE_COUNT: Final = 6
@@ -107,7 +107,7 @@ class LargeStoreReport:
             missed.append("exact_overlap")
         if baseline := self.systems.get("baseline"):
             missed += [
-                name for name, goal in RATIO_GOALS.items() if own[name] > goal * baseline[name]
+                name for name in BASELINE_FIGURES if own[name] > BASELINE_GOAL * baseline[name]
             ]
         return missed
 

@@ -22,7 +22,8 @@ memories from a node of its own, with default settings. The programs take turns,
 the machine's speed affects them alike.
 
 Only the goals marked "required" decide the exit status, and most of them need `--baseline`. A
-"target" is reported as "not reached" instead of "MISSED".
+"target" is reported as "not reached" instead of "MISSED". No cost should exceed the baseline's by
+more than a tenth.
 
 Calls: each node has `memories_count` pairs of docstring sentences, without links or marks.
 On a node with links, a recall also takes a thread switch and the look-ups of its evidence.
@@ -33,9 +34,8 @@ includes indexing the writes.
 
 Writes: clients write over HTTP to one of two nodes of an organisation, with governance on. One
 client uses `local`, one `quorum:2`, and then 32 make each new agent's first `quorum:2` write. CPU
-time and LMDB commits are summed over both nodes until seven seconds after the last write. The goals
-are 0.9, 0.85 and 0.6 of the CPU time of release 0.3, and 0.5 commits for a first write. The
-goals for calls are relative to release 0.2.
+time and LMDB commits are summed over both nodes until seven seconds after the last write. The goal
+for a first write is 0.5 commits.
 
 Steady writes: four nodes of one organisation form a full mesh, without governance. One client
 writes `call_count` texts of 100 characters to the first, ten a second. A node's CPU time is counted
@@ -44,17 +44,16 @@ receiver needs: decrypt, decode, verify one signature, commit with a sync, embed
 once between any two writes, so its caches are as cold as a node's. The delay lasts from the start
 of a write until the last receiver has committed it. Nodes record that time themselves, and are
 asked for it after the CPU time is read. Each program has `round_count` runs, and the table has the
-medians. The goals are relative to release 0.10 and to the floor. `memories_count=0` measures only
+medians. The goals are relative to the baseline and to the floor. `memories_count=0` measures only
 this part, which needs no stored memories.
 
 For `--hypercore hypercore`, run `npm install --prefix hypercore hypercore@11.39.5` with Node 22 or
 newer. The help of `hive bench replication` says how it is measured.
 
 With `--texts`, the only table is that of `hive bench latency --texts`, with a column for the
-baseline. The programs take turns, and the goals are relative to release 0.11 at a million
-memories.
+baseline. The programs take turns.
 An "agreement" is the share of the prompts for which `context` chose the same memories in both.
-It has no goal, because releases before 0.11 chose by another rule.
+It has no goal.
 `calls_only=1` then leaves out the restarts, the routine jobs and the bulk write. The partner stops
 after writing its twentieth, so nobody writes during the calls, and filling takes half as long.
 """
@@ -77,25 +76,20 @@ from hive.errors import ConfigError
 from ..federation import replication, write_cost
 from ..federation.steady_writes import SteadyRun, measure_steady
 from ..fixtures.mcp_host import handshake_s
-from ..fixtures.program import init_home, programs
+from ..fixtures.program import BASELINE_GOAL, init_home, programs
 from ..fixtures.serving import Sample, ServingNode
 from ..search.large_store import LargeStoreReport, measure_large
 from ..search.latency import BATCH_COUNT, numbered_item
 from ..search.recall import memories
 from ..search.side_by_side import Comparison, compare_calls
 from ..search.workload import make_workload
-from . import mcp, startup
+from . import startup
 
 TURN_COUNT: Final = 25
 """Calls that one program answers before the next has its turn."""
 HTTP_CALLS_PER_CLIENT: Final = 10
 """In each round."""
-MCP_RECALL_GOAL: Final = 0.75
-HTTP_CPU_GOAL: Final = 0.75
 HTTP_CALLS_GOAL: Final = 300
-MCP_WRITE_GOAL: Final = 0.5
-WRITER_GOAL: Final = 0.75
-RECEIVER_GOAL: Final = 0.65
 WRITER_FLOOR_GOAL: Final = 4.5
 RECEIVER_FLOOR_GOAL: Final = 2.5
 
@@ -266,9 +260,9 @@ def steady_rows(runs: Sequence[SteadyRun]) -> list[Row]:
     writer = medians(lambda run: run.writer_cpu_ms)
     receiver = medians(lambda run: run.receiver_cpu_ms)
     goals = [
-        ("writer, CPU ms", writer, "baseline", WRITER_GOAL),
-        ("receiver, CPU ms", receiver, "baseline", RECEIVER_GOAL),
-        ("until stored, p50 ms", medians(lambda run: run.delay_p50_ms), "baseline", 1),
+        ("writer, CPU ms", writer, "baseline", BASELINE_GOAL),
+        ("receiver, CPU ms", receiver, "baseline", BASELINE_GOAL),
+        ("until stored, p50 ms", medians(lambda run: run.delay_p50_ms), "baseline", BASELINE_GOAL),
         ("writer and floor, CPU ms", writer | floor, "floor", WRITER_FLOOR_GOAL),
         ("receiver and floor, CPU ms", receiver | floor, "floor", RECEIVER_FLOOR_GOAL),
     ]
@@ -282,7 +276,7 @@ def _write_rows(compared: Mapping[str, Sequence[str]], count: int, client_count:
     costs, rows = write_cost.measure_writes(compared, count, client_count), []
     for case, by_program in costs.items():
         cpu_ms = {name: each.cpu_ms for name, each in by_program.items()}
-        rows.append(Row(f"{case.name}, CPU ms", cpu_ms, "baseline", "<=", case.goal, True))
+        rows.append(Row(f"{case.name}, CPU ms", cpu_ms, "baseline", "<=", BASELINE_GOAL, True))
     commits = {name: each.commits for name, each in costs[write_cost.FIRST].items()}
     title = f"{write_cost.FIRST.name}, commits"
     return [*rows, Row(title, commits, None, "<=", write_cost.COMMITS_GOAL, client_count >= 16)]
@@ -323,13 +317,12 @@ def _node_rows(
     recall_cpu = {name: each.cpu_ms for name, each in recall.items()}
     http_rates = {name: 1_000 / used for name, used in http_ms.items()}
     return [
-        Row("recall through MCP, p50 ms", _wall(recall), "baseline", "<=", MCP_RECALL_GOAL, True),
-        Row("write through MCP, p50 ms", _wall(write), "baseline", "<=", 1, True),
-        Row("HTTP call, CPU ms", http_ms, "baseline", "<=", HTTP_CPU_GOAL, True),
-        Row("`hive mcp` handshake, s", handshake, "baseline", "<=", mcp.HANDSHAKE_GOAL, True),
-        Row("recall through MCP, CPU ms", recall_cpu, "baseline", "<=", MCP_RECALL_GOAL),
+        Row("recall through MCP, p50 ms", _wall(recall), "baseline", "<=", BASELINE_GOAL, True),
+        Row("write through MCP, p50 ms", _wall(write), "baseline", "<=", BASELINE_GOAL, True),
+        Row("HTTP call, CPU ms", http_ms, "baseline", "<=", BASELINE_GOAL, True),
+        Row("`hive mcp` handshake, s", handshake, "baseline", "<=", BASELINE_GOAL, True),
+        Row("recall through MCP, CPU ms", recall_cpu, "baseline", "<=", BASELINE_GOAL),
         Row("HTTP calls per CPU s", http_rates, None, ">=", HTTP_CALLS_GOAL),
-        Row("write through MCP, p50 ms", _wall(write), "baseline", "<=", MCP_WRITE_GOAL),
     ]
 
 

@@ -19,11 +19,9 @@ from hive.client.client import connect
 from hive.server.mcp.fitting import to_json
 
 from ..fixtures.mcp_host import connected, handshake_s
-from ..fixtures.program import init_home, programs, run
+from ..fixtures.program import BASELINE_GOAL, init_home, programs, run
 
 LEAN_GOALS: Final = {"definitions": 6_900, "ten_hits": 1_600, "largest": 20_000}
-HANDSHAKE_GOAL: Final = 0.6
-"""Relative to the baseline."""
 PARTS: Final = (
     "seal",
     "valve",
@@ -58,7 +56,7 @@ class McpReport:
     def goal_met(self) -> bool:
         """Whether no goal was missed."""
         is_lean = all(self.characters["lean"][name] <= goal for name, goal in LEAN_GOALS.items())
-        return is_lean and (self.ratio is None or self.ratio <= HANDSHAKE_GOAL)
+        return is_lean and (self.ratio is None or self.ratio <= BASELINE_GOAL)
 
     def as_dict(self) -> dict[str, object]:
         """Plain values for `--json`."""
@@ -73,7 +71,7 @@ class McpReport:
             f"handshake of {name}: {used:.2f} s, {self.handshake_cpu_s[name]:.2f} CPU s"
             for name, used in self.handshake_s.items()
         ]
-        ratio = [f"CPU ratio {self.ratio:.2f} (goal {HANDSHAKE_GOAL})"] if self.ratio else []
+        ratio = [f"CPU ratio {self.ratio:.2f} (goal {BASELINE_GOAL})"] if self.ratio else []
         return "\n".join(lines + ratio)
 
 

@@ -3,7 +3,7 @@
 Whole processes are measured, in user and system CPU time, and the programs take turns. Each uses a
 home that it created, with one memory; `remember` runs last, and adds another in each round.
 `hive up` counts until it has answered `/healthz`. FastAPI and the MCP SDK are loaded by the first
-request that needs them. The goal of the three commands is relative to release 0.11.
+request that needs them. The goals are relative to `--baseline`.
 `hive --version` shows what starting Python and the command line costs.
 """
 

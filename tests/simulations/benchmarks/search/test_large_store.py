@@ -3,7 +3,7 @@
 import pytest
 
 from hive.errors import ConfigError
-from simulations.benchmarks.search.large_store import RATIO_GOALS, LargeStoreReport, read_texts
+from simulations.benchmarks.search.large_store import BASELINE_FIGURES, LargeStoreReport, read_texts
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -16,8 +16,8 @@ def test_texts_are_read_by_line_and_must_be_enough(tmp_path, encoding):
 
 
 def test_a_report_names_the_missed_goals():
-    own = dict.fromkeys(RATIO_GOALS, 1) | {"exact_overlap": 0.98, "backup_slowest_read_s": 2}
-    baseline = dict.fromkeys(RATIO_GOALS, 10) | {"valid_now_cpu_ms": 2}
+    own = dict.fromkeys(BASELINE_FIGURES, 1) | {"exact_overlap": 0.98, "backup_slowest_read_s": 2}
+    baseline = dict.fromkeys(BASELINE_FIGURES, 10) | {"valid_now_cpu_ms": 0.9}
     report = LargeStoreReport({"hive": own, "baseline": baseline})
     assert report.missed == ["backup_slowest_read_s", "valid_now_cpu_ms"]
     assert (report.goal_met, report.text().count("MISSED")) == (False, 2)

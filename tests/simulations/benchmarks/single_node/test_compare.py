@@ -48,11 +48,11 @@ def test_compare_measures_every_row_and_checks_only_what_it_could_compare(monkey
 def test_without_memories_only_the_medians_of_steady_writes_are_reported(monkeypatch):
     runs = [
         *(SteadyRun("hive", ms, ms / 2, 1.5, 8.0, 5.0) for ms in (5.0, 60.0, 6.0)),
-        *(SteadyRun("baseline", ms, 4.0, 9.0, 10.0, 5.0) for ms in (12.0, 1.0, 13.0)),
+        *(SteadyRun("baseline", ms, 2.0, 9.0, 10.0, 5.0) for ms in (12.0, 1.0, 13.0)),
     ]
     monkeypatch.setattr(compare, "measure_steady", lambda *_: runs)
     report = compare.measure(memories_count=0)
-    assert [row.result for row in report.rows] == [0.5, 0.75, 0.8, 4.0, 2.0]
+    assert [row.result for row in report.rows] == [0.5, 1.5, 0.8, 4.0, 2.0]
     assert [row.is_met for row in report.rows] == [True, False, True, True, True]
     assert report.as_dict()["steady_runs"][1]["writer_cpu_ms"] == 60
     assert runs[1].text() in report.text()
