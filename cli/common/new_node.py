@@ -44,12 +44,6 @@ ADVERTISE = click.option(
     help="The IP address or DNS name that peers should use.  [default: from --listen]",
 )
 UP = click.option("--up", "is_up", is_flag=True, help="Then start the node in the background.")
-UPGRADED = click.option(
-    "--upgraded",
-    is_flag=True,
-    expose_value=False,
-    help="Start on the current formats. This is the default.",
-)
 OUTBOX = click.option(
     "--outbox", is_flag=True, help="Queue writes while the node is offline, as a laptop should."
 )

@@ -10,7 +10,6 @@ from ..common.command import command, group
 from ..common.custody import CUSTODY
 from ..common.grants import assertion_option
 from ..common.inputs import NAME, NAMESPACE, NEW_FILE, OLD_FILE
-from ..common.new_node import UPGRADED
 from ..common.session import Session
 
 FOUNDER = click.option(
@@ -161,7 +160,6 @@ def card(
     required=True,
     help="Number of founders required to sign a decision.",
 )
-@UPGRADED
 @OUTPUT
 def propose(
     session: Session, cards: tuple[Path, ...], name: str, threshold: int, output: Path

@@ -22,7 +22,6 @@ from ..common.new_node import (
     LISTEN,
     OUTBOX,
     UP,
-    UPGRADED,
     YES,
     check_listen,
     finish,
@@ -75,7 +74,6 @@ if TYPE_CHECKING:
     help="Read the founder's passphrase from this file descriptor.",
 )
 @CUSTODY
-@UPGRADED
 @OUTBOX
 @click.option(
     "--if-missing",

@@ -10,7 +10,6 @@ from hive.api.calls.operation import DECLARED, Operation
 
 TOPICS: Final = (
     "memories.writing",
-    "memories.import_lookups",
     "memories.reading",
     "memories.versions",
     "erasure.forgetting",

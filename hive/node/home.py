@@ -415,12 +415,8 @@ def initialise(
     advertise: str = "",
     bootstrap: tuple[str, ...] = (),
     custody: str = "",
-    upgraded: bool = True,
 ) -> Made:
-    """Starts a federation of one organisation in a new folder; a failure leaves nothing.
-
-    `upgraded` changes nothing: every federation starts on the current formats.
-    """
+    """Starts a federation of one organisation in a new folder; a failure leaves nothing."""
     owned = namespaces or (org_name, COMMONS)
     require_org(org_name, owned, assertions)
     require_agent_name(agent_name)

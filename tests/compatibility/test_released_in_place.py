@@ -56,7 +56,7 @@ def test_the_upgrade_notes_repair_erases_what_was_shared_by_mistake(folder):
 
 def test_a_used_machine_joins_and_its_memories_stay_private(folder):
     desk = folder / "desk"
-    hive(f"init --home {desk} --upgraded --outbox")
+    hive(f"init --home {desk} --outbox")
     hive(f"remember Unshared --namespace {SHARED} --home {desk}")
     with connect(folder / "ann") as ann:
         invite = ann.call("invite", name="desk", standby=True)["invite"]

@@ -17,7 +17,10 @@ DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram
 # A result has this key only while there is something to warn of. The schemas promise its type.
 WARNINGS = ".warnings"
 # Deliberate breaks. The changelog and the error name what replaces each.
-REMOVED_OPTIONS = {}
+REMOVED_OPTIONS = {"hive init": ("--upgraded",), "hive found propose": ("--upgraded",)}
+REMOVED_ARGUMENTS = {"hive:initialise": ("upgraded",)}
+REMOVED_OPERATIONS = ("operation versions_gone",)
+UNREACHABLE_REPORTS = ("LookupReport",)  # no command printed it
 SLOW = [pytest.mark.slow]
 RELEASE = [pytest.mark.slow, pytest.mark.release]
 EXAMPLES = {
@@ -62,6 +65,8 @@ def test_commands_routes_and_tools_return_the_released_json_keys(first, tmp_path
 def test_routes_tools_and_operations_keep_their_arguments_and_results():
     current, broken = surface.api(), []
     for name, old in promised("api").items():
+        if name in REMOVED_OPERATIONS:
+            continue
         new = current[name]
         # A nested field of a new argument may be required; any other must have been before.
         old_paths = {"", *(fact.partition(":")[0] for fact in old["takes"])}
@@ -81,7 +86,7 @@ def test_routes_tools_and_operations_keep_their_arguments_and_results():
 def test_benchmark_reports_keep_their_json_keys():
     current = surface.reports()
     for name, keys in promised("reports").items():
-        assert set(keys) <= set(current[name]), name
+        assert name in UNREACHABLE_REPORTS or set(keys) <= set(current[name]), name
 
 
 def test_settings_keep_their_names_and_types():
@@ -97,7 +102,8 @@ def test_public_python_names_and_their_members_exist():
 def test_public_functions_accept_their_released_arguments():
     for name, parameters in promised("python").items():
         if parameters is not None:
-            assert_accepts(name, parameters)
+            removed = REMOVED_ARGUMENTS.get(name, ())
+            assert_accepts(name, [each for each in parameters if each[0] not in removed])
 
 
 def assert_accepts(name, parameters):

@@ -34,7 +34,8 @@ def start(nodes, name, build):
 
 
 def found(nodes, build):
-    begin(nodes, "acme-1", build, "init --upgraded --org acme --name acme-1 --region us-east")
+    formats = "" if build is CURRENT else "--upgraded"
+    begin(nodes, "acme-1", build, f"init {formats} --org acme --name acme-1 --region us-east")
 
 
 def add(nodes, name, build, flags="--standby --region eu-west", inviter="acme-1"):

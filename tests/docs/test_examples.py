@@ -72,7 +72,7 @@ def test_a_guide_page_shows_output_and_leaves_retries_and_checks_to_the_runner(p
     assert any(step.shown for step in steps(page))
     for _, code in blocks(page, "sh"):
         assert not re.search(r"(?<![\w-])(until|sleep|grep)\b", code)
-        assert not re.search(r"--upgraded|hive upgrade", code)
+        assert not re.search(r"hive upgrade", code)
 
 
 def test_the_manual_shows_the_output_of_every_everyday_command():

@@ -4,23 +4,21 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from typing import Annotated, Final, TypedDict
+from typing import Annotated, Final
 
 import trio
 
 from hive.api.calls.arguments import SUBSTRING_COUNT_MAX, VERSION_ID_COUNT_MAX
 from hive.api.calls.call import Call
 from hive.api.calls.cursors import open_cursor, seal_cursor
-from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
 from hive.errors import ConfigError
 from hive.memory.deltas.bodies import SupersedeBody
 from hive.memory.deltas.delta import SALT_BYTES
 from hive.memory.deltas.log import Head, Held
 from hive.memory.reissue import AUTHOR_PREFIX_BYTES, origins_of
-from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation.views import logs_of
-from hive.store.lmdb.row_search import entries_at, rows_of, rows_with, without_body
+from hive.store.lmdb.row_search import entries_at, rows_of, rows_with
 from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId
 
 PAGE_COUNT: Final = 128
@@ -38,23 +36,6 @@ Authors = Annotated[
     Range(0, SUBSTRING_COUNT_MAX),
     "Inceptions. Also list what this organisation has re-issued of their memories.",
 ]
-
-
-class Gone(TypedDict):
-    """The ids that are no longer readable."""
-
-    versions: list[str]
-
-
-@operation(read_only=True, cost=Cost.ANSWER)
-async def versions_gone(call: Call, namespace: str, versions: VersionIds) -> Gone:
-    """Report which versions of a namespace are erased, absent or past its retention period."""
-    node, ids = call.node, parse_ids(versions)
-    gone = await trio.to_thread.run_sync(without_body, node.store, ids)
-    if node.retention.expired_up_to_ms(namespace):
-        stored = filter(None, await paced_map(node.store.delta, ids))
-        gone |= {x.delta.id for x in stored if node.retention.has_ended(x.delta.header)}
-    return {"versions": [id.hex() for id in ids if id in gone]}
 
 
 class Authorship:

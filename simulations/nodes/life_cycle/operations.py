@@ -54,7 +54,6 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "revoke": "the step `revoke` makes this call through the world, which does not record it",
     "subject_decline": "it writes only an answer to a request",
     "policy_withdraw": "it ends a pending action as `policy_reject` does",
-    "versions_gone": "only the importers of earlier releases call it",
     "wait_durable": "it returns receipts, not memories",
     **dict.fromkeys(("entity_register", "entity_register_many", "entity_merge"), _ENTITIES),
     **dict.fromkeys(("entity_split", "entity_get_by_alias"), _ENTITIES),

@@ -161,10 +161,10 @@ def test_signing_with_the_wrong_keyring_is_an_error(proposal: Path) -> None:
     assert (empty.exit_code, "is not a keyring" in empty.stderr) == (6, True)
 
 
-def test_the_flag_upgraded_and_an_upgrade_block_in_the_federation_file_are_accepted() -> None:
+def test_an_upgrade_block_in_the_federation_file_is_accepted() -> None:
     for name in ("acme", "bell"):
         card(name)
-    assert typed(f"{PROPOSE} --upgraded").exit_code == 0
+    assert typed(PROPOSE).exit_code == 0
     block = armour("HIVE UPGRADE", b"a signed charter")
     Path("proposal").write_bytes(Path("proposal").read_bytes() + block)
     for name in ("acme", "bell"):

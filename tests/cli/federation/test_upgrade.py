@@ -40,10 +40,9 @@ def test_a_charter_can_still_be_written_signed_and_passed_but_starts_no_log(org,
     assert not org.ask("governance", "status")["enabled"]
 
 
-@pytest.mark.parametrize("flag", [(), ("--upgraded",)])
-def test_a_first_policy_follows_the_switch_of_its_new_log(tmp_path, flag):
+def test_a_first_policy_follows_the_switch_of_its_new_log(tmp_path):
     org, policy = Laptop(tmp_path / "home"), tmp_path / "policy.toml"
-    org.ask("init", "--org", "acme", *flag)
+    org.ask("init", "--org", "acme")
     policy.write_text('namespace = "acme"\nretention_days = 3650\n')
     org.ask("policy", "propose", str(policy), "--approve")
     entries = sorted(org.ask("governance", "log")["entries"], key=lambda each: each["index"])

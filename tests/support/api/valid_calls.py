@@ -509,7 +509,6 @@ OPERATOR_CALLS = {
     "backup": _backup,
     "repair": {},
     "forget_status": _with("id", _forgotten),
-    "versions_gone": lambda samples: {"versions": [samples.id], **HERE},
     "outbox_list": PAGE,
     "outbox_retry": {},
     "postgres_detach": {},
