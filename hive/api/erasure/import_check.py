@@ -15,16 +15,19 @@ from typing import Annotated, Final, Literal, NamedTuple, NotRequired, TypedDict
 import trio
 
 from hive.api import projects
-from hive.api.calls.arguments import Namespace
+from hive.api.calls.arguments import Id, Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
 from hive.api.erasure.similar import TextSearch, Version
 from hive.api.memories.import_history import readable_namespace
 from hive.api.memories.import_lookups import VersionIds, parse_ids
+from hive.errors import NotFound
 from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.delta import Header
 from hive.memory.erasure.passages import CELL, PASSAGE, RECORD, Passages, sought_by, source_name
+from hive.memory.reissue import first_signed_ms, origins_of
 from hive.node.concurrency.pacing import paced_map
 from hive.node.runtime.followers.backlog import Need
 from hive.store.backups.import_gap import Gap, has_lost_digests
@@ -51,6 +54,7 @@ class ImportEntry(TypedDict, total=False):
     source: str
     names: Annotated[list[str], "Its other strings, such as tags. Only terms are sought in them."]
     is_row: Annotated[bool, "Its metadata are the cells of a table's row."]
+    stored_as: Annotated[Id, "An entry that has this content. Only later erasures count."]
 
 
 class ErasedMatch(TypedDict):
@@ -150,8 +154,13 @@ def _matches(
     stem = splitext(source_name(content))[0]  # ".md" is no part of an email address
     names = (source, stem, *entry.get("names", ()))
     strings = (content.text, content.title, content.metadata, *names)
+    since = _stored_header(call, entry["stored_as"]) if "stored_as" in entry else None
+    if "stored_as" in entry and since is None:
+        return
     for index in indexes:
         for digest in index.terms_in("\0".join(strings)):
+            if since and index.term_dates_ms.get(digest, 0) <= first_signed_ms(since):
+                continue
             match = ErasedMatch(position=position, kind="term", digest=digest)
             if digest in index.term_dates_ms:
                 match["erased_ms"] = index.term_dates_ms[digest]
@@ -159,7 +168,7 @@ def _matches(
     if not (content.text and any(index.has_clues for index in indexes)):
         return
     passages = Passages(content)
-    is_erased = partial(_is_erased, call)
+    is_erased = partial(_is_erased, call, since)
     hits = [(index, hit) for index in indexes for hit in index.hits(passages)]
     for index, hit in hits:
         match = ErasedMatch(position=position, kind="text", digest=index.digests.of(hit.clue))
@@ -175,11 +184,33 @@ def _matches(
             yield match
 
 
-def _is_erased(call: Call, version: ErasedVersion) -> bool:
-    """A version that is still readable may be waiting for the approval of its forget."""
+def _stored_header(call: Call, id: str) -> Header | None:
+    try:
+        return call.find(id, with_proof=False).delta.header
+    except NotFound:
+        return None
+
+
+def _is_erased(call: Call, since: Header | None, version: ErasedVersion) -> bool:
+    """With `since`, whether it was erased after that entry was first written.
+
+    A version that is still readable may be waiting for the approval of its forget.
+    """
     node = call.node
-    stored = filter(None, map(node.store.delta, node.store.ids_with_prefix(version.id_prefix, 1)))
-    return not any(node.retention.as_of_now(held).delta.body for held in stored)
+    ids = node.store.ids_with_prefix(version.id_prefix, 1)
+    if any(node.retention.as_of_now(x).delta.body for x in map(node.store.delta, ids) if x):
+        return False
+    if since is None:
+        return True
+    named = (forget.forgetting for id in ids for forget in node.store.forgets_of(id))
+    if forgets := [held.delta.header for held in map(node.store.delta, named) if held]:
+        return min(map(_signed_at, forgets)) > _signed_at(since)
+    # Its forget has yet to arrive, unless a move has left it behind and has reissued the entry.
+    return not origins_of(since)
+
+
+def _signed_at(header: Header) -> tuple[int, int]:
+    return first_signed_ms(header), header.hlc
 
 
 def _add_holders(

@@ -128,6 +128,8 @@ class Record(NamedTuple):
     """Of the same versions."""
     admitted_marks: tuple[str, ...] = ()
     """Of its versions that were stored on request."""
+    admitted_id: str = ""
+    """The last of those versions. Its admission covers only what was erased before it."""
 
     @property
     def has_erasure(self) -> bool:
@@ -171,9 +173,10 @@ def records_of(events: Iterable[Event], losses: Mapping[str, Loss]) -> list[Reco
                 state = State.ENDED if event.action == Action.ENDED else State.RELEASED
                 records[event.record] = before._replace(state=state)
         elif loss is not Loss.ABSENT:
-            _, _, marks, erased, admitted = before or Record(State.CURRENT, event, ())
+            _, _, marks, erased, admitted, admitted_id = before or Record(State.CURRENT, event, ())
             if event.action == Action.STORED_AGAIN:
                 admitted += (event.erasure_mark,)
+                admitted_id = event.id
             if loss is Loss.FORGOTTEN:
                 marks += (event.erasure_mark,)
                 erased += (event,)
@@ -181,7 +184,7 @@ def records_of(events: Iterable[Event], losses: Mapping[str, Loss]) -> list[Reco
                 state = State.ERASED
             else:
                 state = State.EXPIRED if loss else State.CURRENT
-            records[event.record] = Record(state, event, marks, erased, admitted)
+            records[event.record] = Record(state, event, marks, erased, admitted, admitted_id)
     return list(records.values())
 
 

@@ -97,6 +97,8 @@ class Erasures:
         self._changes = {change.source.id: change for change in changes}
         self._items_of_records = items_of_records
         self._terms_by_passage: dict[str, list[Match]] = {}
+        self._erased_since: dict[str, set[str]] = {}
+        """`_erased_since_admission`, by source."""
         self._has_links = any(change.source.kind.has_links for change in changes)
         known = history.sources | {id: change.source for id, change in self._changes.items()}
         self._all = {id: one for id, one in known.items() if one.kind.has_links == self._has_links}
@@ -165,7 +167,7 @@ class Erasures:
         outdated: list[_Dropped] | None = None
         for (row, old), matches in zip(steps, self._lookups.matches(entries), strict=True):
             matches = list(filter(self._counts, matches))
-            if not matches or self._was_admitted(row, old):
+            if not matches or self._was_admitted(change, row, old):
                 continue
             if self._has_links:
                 stored = [] if self._with_new_text(change, [row]) else matches
@@ -183,7 +185,11 @@ class Erasures:
         """The new rows that have an erased text if what the reader left out of them counts."""
         texts = change.document.earlier_texts
         added = change.plan.added if texts else ()
-        rows = [row for row, old in added if row.item in texts and not self._was_admitted(row, old)]
+        rows = [
+            row
+            for row, old in added
+            if row.item in texts and not self._was_admitted(change, row, old)
+        ]
         entries = [entry_of(replace(row.item, text=texts[row.item])) for row in rows]
         for row, matches in zip(rows, self._lookups.matches(entries), strict=True):
             if any(match["kind"] == "text" and self._counts(match) for match in matches):
@@ -272,7 +278,9 @@ class Erasures:
             elif old and old.state is State.CURRENT:
                 if same_id and self._may_be_erased_record(row, old, same_id):
                     yield row, Reason.SAME_ID
-            elif keys and key_part(row.identity) in keys and not self._was_admitted(row, old):
+            elif (
+                keys and key_part(row.identity) in keys and not self._was_admitted(change, row, old)
+            ):
                 yield row, Reason.SAME_TRIPLE if self._has_links else Reason.SAME_ID
 
     def _reason_for(self, row: Row, left_out: Record) -> Reason:
@@ -299,10 +307,32 @@ class Erasures:
             list(self._items_of_records([current])), [row.item], Edits.DOCUMENT
         )
 
-    def _was_admitted(self, row: Row, old: Record | None) -> bool:
-        """Whether the row returns as it was, and no record with that content was erased."""
-        is_equal = old is not None and old.admitted_marks and old.last.content == row.content
-        return bool(is_equal) and row.content not in self._erased_contents
+    def _was_admitted(self, change: Change, row: Row, old: Record | None) -> bool:
+        """Whether the row returns as `--again` admitted it, and nothing of it was erased since."""
+        if not _returns_admitted(row, old) or row.content in self._erased_contents:
+            return False
+        if change.source.id not in self._erased_since:
+            self._erased_since[change.source.id] = self._erased_since_admission(change)
+        return row.content not in self._erased_since[change.source.id]
+
+    def _erased_since_admission(self, change: Change) -> set[str]:
+        """The contents of the returning rows in which the node finds a later erasure."""
+        steps = (*change.plan.added, *change.plan.updated)
+        admitted = [
+            (row, self._history.current_id(old.admitted_id))
+            for row, old in steps
+            if old and old.admitted_id and _returns_admitted(row, old)
+        ]
+        entries = [{**self._entry(change, row), "stored_as": id} for row, id in admitted]
+        sources = {change.source.id, *self._related(change)}
+        events = (event for id in sources for event in self._history.events(id))
+        related_ids = {event.id[: 2 * ID_PREFIX_BYTES] for event in events}
+        return {
+            row.content
+            for (row, _), matches in zip(admitted, self._lookups.matches(entries), strict=True)
+            for match in matches
+            if self._counts(match) or not related_ids.isdisjoint(match.get("erased", ()))
+        }
 
     def _by_any_record(
         self, change: Change, added: Sequence[tuple[Row, Record | None]]
@@ -313,7 +343,7 @@ class Erasures:
             return
         if self._has_links:
             for row, old in added:
-                if row.erasure_mark in self._by_text and not self._was_admitted(row, old):
+                if row.erasure_mark in self._by_text and not self._was_admitted(change, row, old):
                     yield row, Reason.SAME_TRIPLE
             return
         related = self._related(change)
@@ -324,7 +354,7 @@ class Erasures:
         unknown = [
             row
             for row, old in added
-            if not ((old and change.is_note) or self._was_admitted(row, old))
+            if not ((old and change.is_note) or self._was_admitted(change, row, old))
         ]
         for row in self._by_id(change, unknown, related):
             yield row, Reason.SAME_ID if row.has_id else Reason.SAME_TEXT
@@ -563,6 +593,10 @@ def _has_same_counter(change: Change, other: Source) -> bool:
 def _is_same_file(one: Source, other: Source) -> bool:
     has_same_path = bool(one.author and other.author) and one.path == other.path
     return one.id == other.id or one.location == other.location or has_same_path
+
+
+def _returns_admitted(row: Row, old: Record | None) -> bool:
+    return old is not None and bool(old.admitted_marks) and old.last.content == row.content
 
 
 def _stated(records: Iterable[Record]) -> list[Record]:

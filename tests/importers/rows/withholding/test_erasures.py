@@ -138,3 +138,30 @@ def test_an_edit_may_not_give_a_row_the_erased_text_of_another_row_of_its_table(
     erase(space)
     report = space.load("tickets.csv", f"id,text\n2,{SECRET}\n", "--sync", "--yes")
     assert report["withheld"] == ["tickets.csv:2"]
+
+
+def test_an_admission_covers_only_the_erasures_before_it(space):
+    first, second = "Ann Weller works in the north hall on Mondays.", "She must rest at noon daily."
+    without = "The gate closes at nine.\n\nPrices are in cents.\n"
+    with_entry = f"{without}\n{first} {second}\n"
+
+    def forget(text):
+        space.client.forget([space.client.remember(text, namespace=space.name)["id"]])
+
+    def is_stored_after(note, *options):
+        space.load("notes.md", note, *options)
+        return any("Weller" in text for text in space.texts())
+
+    def returns_after_a_switch():
+        assert not is_stored_after(without)
+        return is_stored_after(with_entry)
+
+    forget(first)
+    assert not is_stored_after(with_entry)
+    assert is_stored_after(with_entry, "--again")
+    assert returns_after_a_switch()
+    assert not is_stored_after(without)
+    forget(second)
+    assert not is_stored_after(with_entry)
+    assert is_stored_after(with_entry, "--again")
+    assert returns_after_a_switch()
