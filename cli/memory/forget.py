@@ -27,6 +27,7 @@ from .options import (
     with_source_paths,
 )
 
+CONTENT_FILTERS = ("contains", "tags", "kinds", "where")
 UNCONFIRMED = {
     "pending": "forgotten, but still in its files",
     "not_forgotten": "has not received the forget",
@@ -174,7 +175,8 @@ def _forget_confirmed(
     """Forgets what was confirmed, and not what matches by the time of the answer."""
     if "withdrawn" not in plan:
         leftovers = {name: plan[name] for name in ("left", "warnings") if name in plan}
-        return plan | call("forget", ids=_ids_in(plan)) | leftovers
+        hold = given({"hold_edits": not filters.keys().isdisjoint(CONTENT_FILTERS)})
+        return plan | call("forget", ids=_ids_in(plan), **hold) | leftovers
     # A forget by id would also erase the copies in other namespaces.
     now = _forget_matching(call, filters, dry_run=True)
     if (_ids_in(now), now.get("withdrawn")) != (_ids_in(plan), plan["withdrawn"]):

@@ -16,6 +16,6 @@ def start_tasks(node: Node) -> None:
     call = Api(node).call
     assert isinstance(node.api_state, SharedState)
     node.nursery.start_soon(LateWrites(node, call).run)
-    node.nursery.start_soon(LateEdits(node, node.api_state, call).run)
+    node.nursery.start_soon(LateEdits(node, node.api_state).run)
     node.nursery.start_soon(apply_missed_revocations, node, call)
     node.nursery.start_soon(repeat_dropped_retirements, node, call)

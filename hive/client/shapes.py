@@ -280,6 +280,7 @@ class ForgetOptions(Place, arguments.Queueing, total=False):
     key: str | None
     if_version: str | None
     check_locally: bool
+    hold_edits: bool
     allow_blocked: bool
 
 
@@ -327,6 +328,7 @@ class ImportEntry(TypedDict, total=False):
     source: str
     names: list[str]
     is_row: bool
+    stored_as: str
 
 
 class ImportErasedOptions(Place, arguments.ReadOptions, total=False):

@@ -393,24 +393,41 @@ def edits_of_forgotten(family: Iterable[Version], ids: Container[bytes]) -> list
     return [version.id for version in resolve(marked) if version.has_body and version.is_forgotten]
 
 
-def late_edits(family: Iterable[Version], is_ended: Callable[[Version], bool]) -> list[DeltaId]:
+def late_edits(
+    family: Iterable[Version],
+    is_ended: Callable[[Version], bool],
+    is_update: Callable[[Version], bool] = lambda version: False,
+) -> list[DeltaId]:
     """The stored updates that a forget did not know, but that build on a version which it erased.
 
-    `is_ended` says whether a forgotten version's forget was meant to end the memory. A write under
-    a key is a value in its own right, so it survives. A relocated copy is no update: it goes when
-    its original does.
+    `is_ended` says whether a forgotten version's forget was meant to end the memory. A put under a
+    key is a value in its own right, so it survives with all that builds on it. `is_update` tells
+    the other versions of a key from puts. A relocated copy is no update: it goes when its original
+    does.
     """
     versions = sorted(family)
     ended = (each for each in versions if each.is_forgotten and is_ended(each))
     reached = {id for each in ended for id in (each.id, *each.origins)}
+    has_key = any(version.key_digest for version in versions)
+    after_put: set[bytes] = set()
     late = []
     for each in versions if reached else ():
         builds_on_forgotten = bool(each.replaces) and each.replaces[0] in reached
-        if builds_on_forgotten and not (each.key_digest or each.is_relocated):
-            reached.update((each.id, *each.origins))
-            if each.has_body and not (each.is_forgotten or each.is_cut_off):
-                late.append(each.id)
+        if not builds_on_forgotten or each.is_relocated or each.id in reached:
+            continue
+        if has_key and (each.replaces[0] in after_put or _may_be_put(each, is_update)):
+            if each.key_digest:
+                continue
+            after_put.update((each.id, *each.origins))  # an erased version shows no key
+        reached.update((each.id, *each.origins))
+        if each.has_body and not (each.is_forgotten or each.is_cut_off):
+            late.append(each.id)
     return late
+
+
+def _may_be_put(version: Version, is_update: Callable[[Version], bool]) -> bool:
+    """A put that keeps a forgotten text does not count, because it is no value of its own."""
+    return version.body == BodyState.FORGOTTEN or not (version.is_forgotten or is_update(version))
 
 
 def with_hidden(versions: Iterable[Version], hidden: frozenset[bytes]) -> Iterable[Version]:

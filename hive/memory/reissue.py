@@ -27,7 +27,14 @@ from hive.memory.deltas.bodies import (
     parse_body_untrusted,
 )
 from hive.memory.deltas.delta import PARENT_COUNT_MAX, Delta, Header, Kind
-from hive.memory.deltas.expiry import markers_of, without_marker
+from hive.memory.deltas.expiry import (
+    expires_at_ms,
+    expiry_marker,
+    markers_of,
+    replaced_by,
+    without_expiry,
+    without_marker,
+)
 from hive.memory.deltas.joined import Joined
 from hive.memory.deltas.run import Run
 from hive.memory.deltas.version_hints import hints_in, with_hints
@@ -130,6 +137,17 @@ def reissue_draft(
     named = [*markers_of(header), *origin_parents(origins)]
     parents = (*cited[: PARENT_COUNT_MAX - len(named)], *named)
     return Draft(Kind(header.kind), _body(original, current_id), parents)
+
+
+def as_first_version(reissue: Draft, original: Header) -> Draft:
+    """The reissue of an update as a new memory, which replaces no version."""
+    content = content_of(reissue.body)
+    assert content is not None
+    body = body_for(replace(content, supersedes=None), digest("hive/new-salt", reissue.body.salt))
+    ends_ms = expires_at_ms(original)
+    expiry = [expiry_marker(ends_ms, 0)] if ends_ms else []
+    others = without_expiry(reissue.parents[len(replaced_by(original)) :])
+    return replace(reissue, kind=Kind.MEMORY, body=body, parents=(*expiry, *map(DeltaId, others)))
 
 
 def references(original: Delta) -> Sequence[DeltaId]:

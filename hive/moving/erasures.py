@@ -9,6 +9,7 @@ cycle, and forgets the reissues of what only it knew to be erased.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import compress
 from typing import Final
 
@@ -24,7 +25,7 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody
 from hive.memory.deltas.delta import PERMANENT_KINDS, SALT_BYTES, Delta, Kind
 from hive.memory.deltas.expiry import replaced_by
-from hive.memory.deltas.forget_marks import ending, is_ending
+from hive.memory.deltas.forget_marks import covers_late_edits, ending
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import BodyState, Version, late_edits, resolve
 from hive.memory.moved import FORGOTTEN_BEFORE_MOVE, Tombstone
@@ -39,7 +40,7 @@ from hive.node.erasure.former_holders import (
     is_named_by_org,
     record_former_holders,
 )
-from hive.node.erasure.remains import ending_forgets
+from hive.node.erasure.remains import covering_forgets, may_be_update
 from hive.node.presentation import views
 from hive.node.presentation.erased_scopes import shown_name
 from hive.node.projects.former_copies import successions_in
@@ -102,14 +103,15 @@ class Erasures:
             reissue = self._reissues.of(id)
             named = store.forgets_of(reissue.delta.id if reissue else id)
             own = (store.delta(each.forgetting) for each in named if each.org == self._new.own.org)
-            return any(held and is_ending(held.delta) for held in own)
+            return any(held and covers_late_edits(held.delta) for held in own)
 
         ended = set(compress(missed, await paced_map(has_ended, missed)))
         found: list[DeltaId] = []
         for id in sorted(ended - self._entries.forgotten):
             life = await self._old.lives.of(id, whole=True)
             versions = (x._replace(is_forgotten=x.id in ended) for x in life.versions)
-            found += late_edits(versions, lambda version: True)
+            is_update = partial(may_be_update, self._old.store.delta, life)
+            found += late_edits(versions, lambda version: True, is_update)
         return found
 
     def moved_without_tombstones(self) -> set[bytes]:
@@ -181,7 +183,7 @@ class Erasures:
 
     def _was_ended(self, id: DeltaId) -> bool:
         """Whether the forget of this old entry also covered the updates that it did not know."""
-        return bool(ending_forgets(self._old.store, Version(0, id)))
+        return bool(covering_forgets(self._old.store, Version(0, id)))
 
     async def _write(
         self, namespace: str, targets: Sequence[DeltaId], *, is_end: bool = False

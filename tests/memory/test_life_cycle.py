@@ -12,8 +12,16 @@ from hive.memory.deltas.bodies import Content, body_for
 from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
 from hive.memory.deltas.expiry import expiry_marker
 from hive.memory.deltas.log import Held, State
-from hive.memory.deltas.version_hints import NO_HINTS, Hints, with_hints
-from hive.memory.life_cycle import Invalidation, Life, key_digest, resolve
+from hive.memory.deltas.version_hints import NO_HINTS, Hints, hints_in, with_hints
+from hive.memory.life_cycle import (
+    BodyState,
+    Invalidation,
+    Life,
+    Version,
+    key_digest,
+    late_edits,
+    resolve,
+)
 from hive.wire.randomness import Stream
 
 ID, ORG = bytes(32), "aa" * 32
@@ -215,3 +223,48 @@ def test_the_work_of_a_put_and_a_read_does_not_grow_with_the_versions(replica, t
         replica.add(last)
         assert replica.heads(last) == [last.id]
     assert 0 < len(steps[999]) < 1.1 * len(steps[10])
+
+
+@pytest.mark.parametrize("conflict_count", [0, 1, 8])
+@pytest.mark.parametrize("is_update", [False, True])
+def test_the_mark_of_an_update_changes_only_the_byte_that_counts_conflicts(
+    conflict_count, is_update
+):
+    hints = Hints(b"12345678", b"text", conflict_count, is_update)
+    salt = with_hints(ID, hints)
+    assert hints_in(salt) == hints
+    put = with_hints(ID, hints._replace(is_update=False))
+    assert (salt[:3], salt[4:]) == (put[:3], put[4:])
+
+
+@pytest.mark.parametrize(
+    ("steps", "late"),
+    [
+        ("update update", [1, 2]),
+        ("put update", []),
+        ("update put update", [1]),
+        ("dropped update", [2]),
+        ("expired update", []),
+        ("forgotten update", []),
+    ],
+)
+def test_under_a_key_only_the_updates_before_any_put_are_late(steps, late):
+    kinds = ["ended", *steps.split()]
+    states = dict.fromkeys(("ended", "forgotten"), BodyState.FORGOTTEN)
+    states |= dict.fromkeys(("dropped", "expired"), BodyState.ABSENT)
+    versions = [
+        Version(
+            at,
+            bytes([at]),
+            (bytes([at - 1]),) if at else (),
+            body=states.get(kind, BodyState.STORED),
+            key_digest=b"" if kind in states else b"key",
+        ).unresolved()
+        for at, kind in enumerate(kinds)
+    ]
+    found = late_edits(
+        versions,
+        lambda version: kinds[version.hlc] == "ended",
+        lambda version: kinds[version.hlc] in ("update", "dropped"),
+    )
+    assert [id[0] for id in found] == late

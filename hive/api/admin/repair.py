@@ -16,6 +16,7 @@ from hive.api.cut_off.recovering import Recovered, is_excluded, is_wanted, recov
 from hive.errors import ConfigError
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import State
+from hive.memory.held_edits import is_held_copy
 from hive.node.credentials.tokens import REVERTED_HINT
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names
@@ -112,7 +113,8 @@ async def recover_from(call: Call, source: LmdbReader, *, is_retirement: bool = 
             log_of(source, head) for head in heads if was_reset or not node.store.has(head.delta)
         )
         logged = (held.delta for log in logs for held in log)
-        cut_off = (kept.delta for kept in all_cut_offs(source) if kept.delta.body)
+        kept = (each.delta for each in all_cut_offs(source))
+        cut_off = (delta for delta in kept if delta.body and not is_held_copy(delta.header))
         return filter(is_absent, chain(logged, cut_off))
 
     excluded: Counter[str] = Counter()

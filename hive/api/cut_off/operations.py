@@ -65,7 +65,7 @@ class CutOffEntry(TypedDict):
     hlc_ms: int
     text: str
     body: dict[str, Any]
-    cause: Annotated[str, "The reason of the revocation, `policy`, `fork`, or `replaced`."]
+    cause: Annotated[str, "The reason of the revocation, `policy`, `fork`, `replaced` or `forget`."]
     cut_at_ms: int
     kept_until_ms: Annotated[int | None, "Null unless `cut_off_keep_s` is set."]
     restored_as: str | None

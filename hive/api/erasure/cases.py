@@ -26,6 +26,7 @@ from hive.api.erasure.receipts import org_names
 from hive.api.erasure.scope_gaps import Gap, ancestor_without, gap_with_id
 from hive.api.erasure.selection import Match, Selection
 from hive.lazy_dataclass import dataclass
+from hive.memory.held_edits import is_held_copy
 from hive.node import clocks
 from hive.node.erasure.case_notes import GAP, SEARCH, CaseNotes, case_key, searched_logs
 from hive.policy.actions import Party, Proposal, WriteRef
@@ -125,7 +126,7 @@ async def record_case(
         if not (same or matches or selection.unsearched):
             return None
         case = same[0] if same else Case(len(cases), new_id, now_ms)
-        stored = (x.id.hex() for x in matches if not (x.action or x.is_queued))
+        stored = (_proven_id(x).hex() for x in matches if not (x.action or x.is_queued))
         case.ids = list(dict.fromkeys([*case.ids, *stored]))
         case.tags = sorted({*case.tags, *tags})
         case.pending |= _matching_proposals(matches)
@@ -155,6 +156,12 @@ async def record_case(
     if recorded and call.node.network.connected_count:
         call.node.nursery.start_soon(unstore_marks, call, recorded.number)
     return recorded
+
+
+def _proven_id(match: Match) -> bytes:
+    """Most holders never had a held copy. Their receipts for its edit cover it."""
+    header = match.held.delta.header
+    return header.previous if is_held_copy(header) else match.id
 
 
 async def add_tags(call: Call, case: Case, tags: Sequence[str]) -> None:

@@ -46,6 +46,9 @@ Links = Annotated[
     "Also erase links of this namespace, source, author or time. With a namespace that has such "
     "links, you must choose.",
 ]
+HoldEdits = Annotated[
+    bool, "The ids matched a text, tag, kind or metadata: keep concurrent edits for review."
+]
 
 
 @operation(
@@ -65,6 +68,7 @@ async def forget(
     namespace: KeyNamespace = None,
     if_version: IfVersion = None,
     check_locally: CheckLocally = False,
+    hold_edits: HoldEdits = False,
 ) -> Forgotten:
     """Erase memories by id or key, with all their versions, on every node. It cannot be undone."""
     await follow_sharing(call)
@@ -72,19 +76,18 @@ async def forget(
         namespace = call.namespace(namespace)
         if if_version and not check_locally:
             require_one_winner(call, namespace, "if_version")
-        return await _forget_key(call, namespace, key, if_version, reason, dry_run)
+        return await _forget_key(call, namespace, key, if_version, reason, dry_run, hold_edits)
     if ids is None or key is not None or if_version:
         raise ConfigError(
             "forget: the argument 'ids' is missing" if ids is None else "ids and key are mixed",
             hint="give either ids, or `key` with its namespace and `if_version`",
         )
-    return await _forget_ids(call, ids, namespace or "", reason, dry_run)
+    selection = await select_ids(call, ids, namespace or "")
+    selection.holds_late_edits = hold_edits
+    return await _forget_ids(call, selection, reason, dry_run)
 
 
-async def _forget_ids(
-    call: Call, ids: Sequence[str], namespace: str, reason: str, dry_run: bool
-) -> Forgotten:
-    selection = await select_ids(call, ids, namespace)
+async def _forget_ids(call: Call, selection: Selection, reason: str, dry_run: bool) -> Forgotten:
     for name in dict.fromkeys(held.delta.header.namespace for held in selection.entries):
         await call.node.writes.wait_for_log(call.agent, name)
     await index_backlog(call, targets=selection.entries)
@@ -94,13 +97,20 @@ async def _forget_ids(
 
 
 async def _forget_key(
-    call: Call, namespace: str, key: str, if_version: str | None, reason: str, dry_run: bool
+    call: Call,
+    namespace: str,
+    key: str,
+    if_version: str | None,
+    reason: str,
+    dry_run: bool,
+    hold_edits: bool,
 ) -> Forgotten:
     await call.node.writes.wait_for_log(call.agent, namespace)
     await index_backlog(call, [namespace])
     ordering = ordered_write(call, namespace, [key], forgets=True)
     async with ordering as ordered, _editing(call, dry_run):
         selection, memory = await select_key(call, namespace, key, if_version, ordered)
+        selection.holds_late_edits = hold_edits
         done = await _erase(call, selection, reason, dry_run)
     return {**done, "memory": memory} if memory else done
 

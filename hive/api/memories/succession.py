@@ -11,7 +11,7 @@ from hive.api.calls.drafts import memory_draft, require_authority
 from hive.api.lookup import current_in
 from hive.errors import NotPermitted, StateError
 from hive.memory.deltas.authoring import Draft
-from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.bodies import Content, content_of
 from hive.memory.deltas.delta import PARENT_COUNT_MAX, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
@@ -120,6 +120,15 @@ async def successor(
     content = new if is_new_text else _following(old, new)
     draft = memory_draft(replace(content, supersedes=current.delta.id), parents, others)
     return replace(draft, body=replace(draft.body, salt=with_hints(draft.body.salt, hints)))
+
+
+def marked_as_update(draft: Draft) -> Draft:
+    """Tells the result of `update` from a put, so that a concurrent forget erases it."""
+    content = content_of(draft.body)
+    if content is None or content.key is None:
+        return draft
+    salt = with_hints(draft.body.salt, hints_in(draft.body.salt)._replace(is_update=True))
+    return replace(draft, body=replace(draft.body, salt=salt))
 
 
 def _following(old: Content, new: Content) -> Content:

@@ -235,7 +235,7 @@ class VersionTable:
                     INDEXED BY versions_by_author WHERE {_STORED} AND family = forgotten.family)"""
             families = {family for (family,) in self.db.execute(sql)}
         histories = map(self.newest, sorted(families))
-        return [id for each in histories for id in late_edits(each, lambda version: True)]
+        return [id for each in histories for id in late_edits(each, _is_possible, _is_possible)]
 
     def _select(self, clause: str, *values: object) -> list[Version]:
         rows = self.db.execute(f"SELECT {_COLUMNS} FROM versions {clause}", values)
@@ -532,6 +532,11 @@ def _has_ended_alone(family: Sequence[Version]) -> bool:
     """Whether it is one erased first version. Its key went with its body, so it needs no row."""
     first, *others = family
     return not (others or first.has_body or first.replaces or first.origins or first.is_cut_off)
+
+
+def _is_possible(version: Version) -> bool:
+    """The index has no marks, so it reports every candidate for a late edit."""
+    return True
 
 
 def _outlives_forget(family: Sequence[Version]) -> bool:

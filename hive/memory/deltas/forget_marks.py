@@ -7,7 +7,10 @@ shared copies, the drop of a cut-off version, and every forget that was written 
 The mark is `hive/ends/v1` and one byte. In a subject erasure of a scope, that byte is the position
 of the scope's segment in the namespace, counted from 0. Otherwise it is 0, as no scope comes first.
 
-The mark is in the salt so that nodes that do not know it see an ordinary forget.
+A forget by text, tag, kind or metadata has the mark `hive/holds/v1` instead. Its filter may not
+match an update that it did not know, so that is kept for review (`hive.memory.held_edits`).
+
+The marks are in the salt so that nodes that do not know them see an ordinary forget.
 """
 
 from __future__ import annotations
@@ -21,29 +24,43 @@ from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Delta, Kind
 
 _MARK: Final = b"hive/ends/v1"
+_HOLDING_MARK: Final = b"hive/holds/v1"
 
 
 def ending(forget: Draft, scope_position: int = 0) -> Draft:
     """Marks a forget as the end of its targets' memories, and optionally of their scope."""
-    mark = _MARK + bytes([scope_position])
-    return replace(forget, body=replace(forget.body, salt=mark + forget.body.salt[len(mark) :]))
+    return _marked(forget, _MARK + bytes([scope_position]))
+
+
+def holding(forget: Draft) -> Draft:
+    """Like `ending`, but the new text of a late edit is held instead of erased."""
+    return _marked(forget, _HOLDING_MARK)
 
 
 def is_ending(delta: Delta) -> bool:
     """Whether `ending` marked this delta."""
-    return bool(_after_mark(delta))
+    return bool(_after(_MARK, delta))
+
+
+def covers_late_edits(delta: Delta) -> bool:
+    """Whether `ending` or `holding` marked this delta."""
+    return is_ending(delta) or bool(_after(_HOLDING_MARK, delta))
 
 
 def erased_scope_position(delta: Delta) -> int:
     """The `scope_position` that `ending` gave this delta; 0 for any other delta."""
-    return int.from_bytes(_after_mark(delta)[:1])
+    return int.from_bytes(_after(_MARK, delta)[:1])
 
 
-def _after_mark(delta: Delta) -> bytes:
-    if delta.header.kind != Kind.FORGET or _MARK not in delta.body:
+def _marked(forget: Draft, mark: bytes) -> Draft:
+    return replace(forget, body=replace(forget.body, salt=mark + forget.body.salt[len(mark) :]))
+
+
+def _after(mark: bytes, delta: Delta) -> bytes:
+    if delta.header.kind != Kind.FORGET or mark not in delta.body:
         return b""
     try:
         salt = ForgetBody.from_body_untrusted(delta.body).salt
     except MalformedFrame:
         return b""
-    return salt[len(_MARK) :] if salt.startswith(_MARK) else b""
+    return salt[len(mark) :] if salt.startswith(mark) else b""

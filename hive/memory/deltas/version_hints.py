@@ -10,6 +10,9 @@ first 8 bytes of the id of the memory's first version, and the first 4 bytes of 
 version that introduced its text, or zeros for a new text. An update that expires also names the
 first version as replaced.
 
+A version with a key is either a put or the result of `update`. The latter has 48 minus the number
+in that byte. A node that does not know this mark reads the number as 0.
+
 A stored update may have a wholly random salt, without hints. Such an update keeps a text if the two
 texts are equal or, once the earlier one is erased, if its `created_at_ms` is the time at which an
 earlier version was signed.
@@ -20,6 +23,10 @@ In the salt, the hints need neither a new body version nor further parents.
 from __future__ import annotations
 
 from typing import Final, NamedTuple
+
+from hive.errors import MalformedFrame
+from hive.memory.deltas.bodies import parse_body_untrusted
+from hive.memory.deltas.delta import Delta
 
 FIRST_BYTES: Final = 8
 TEXT_BYTES: Final = 4
@@ -39,6 +46,8 @@ class Hints(NamedTuple):
     """A prefix of the id of the version that introduced the text; empty if the text is new."""
     conflict_count: int = 0
     """The concurrent versions that the writer knew. `get` no longer reports those."""
+    is_update: bool = False
+    """It has a key, and is no put. A concurrent forget erases it."""
 
 
 NO_HINTS: Final = Hints()
@@ -48,12 +57,23 @@ def hints_in(salt: bytes) -> Hints:
     if not salt.startswith(_LABEL):
         return NO_HINTS
     text = salt[_TEXT_AT:_END]
-    count = max(0, salt[len(_LABEL)] - _COUNT_ZERO)
-    return Hints(salt[_FIRST_AT:_TEXT_AT], text if any(text) else b"", count)
+    offset = salt[len(_LABEL)] - _COUNT_ZERO
+    is_update = offset < 0
+    count = -1 - offset if is_update else offset
+    return Hints(salt[_FIRST_AT:_TEXT_AT], text if any(text) else b"", count, is_update)
+
+
+def is_marked_update(delta: Delta) -> bool:
+    """`Hints.is_update`; False for a delta without a valid body."""
+    try:
+        return hints_in(parse_body_untrusted(delta.header.kind, delta.body).salt).is_update
+    except MalformedFrame:
+        return False
 
 
 def with_hints(salt: bytes, hints: Hints) -> bytes:
     if not hints.first:
         return salt
-    count = bytes([min(255, _COUNT_ZERO + hints.conflict_count)])
+    offset = -1 - hints.conflict_count if hints.is_update else hints.conflict_count
+    count = bytes([max(0, min(255, _COUNT_ZERO + offset))])
     return _LABEL + count + hints.first + hints.text.ljust(TEXT_BYTES, b"\0") + salt[_END:]

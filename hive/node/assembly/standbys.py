@@ -93,7 +93,7 @@ def build_kinds(node: NodeParts) -> None:
         node.identity.org_requests.ledger,
         node.workloads.rules,
     )
-    search = OutboxSearch(node.facades, node.outbox, node.storage.eraser)
+    search = OutboxSearch(node.store, node.facades, node.outbox, node.storage.eraser)
     node.outbox_search = search
     node.standbys.channel.handlers[OutboxQuery.LABEL] = lambda session, untrusted: search.report(
         OutboxQuery.from_body_untrusted(untrusted), session.peer.region

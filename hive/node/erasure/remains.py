@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from itertools import islice
+from typing import Final
 
-from hive.memory.deltas.forget_marks import is_ending
+from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.forget_marks import covers_late_edits, is_ending
 from hive.memory.deltas.log import Held
-from hive.memory.life_cycle import Version
+from hive.memory.deltas.version_hints import is_marked_update
+from hive.memory.held_edits import is_held_copy
+from hive.memory.life_cycle import Life, Version
 from hive.node.erasure.split_items import Memories, with_whole_items
-from hive.protocol.ports import StoreReader, binding_forgets
+from hive.protocol.ports import CutOff, StoreReader, all_cut_offs, binding_forgets
 from hive.wire.ids import DeltaId
+
+_TIED_COUNT_MAX: Final = 8
+"""More than the cut-off entries that have the same timestamp."""
 
 
 async def versions_of(node: Memories, ids: Iterable[DeltaId]) -> dict[DeltaId, Version]:
@@ -27,13 +35,46 @@ async def remains_of(node: Memories, ids: Iterable[DeltaId]) -> list[Held]:
     return await with_whole_items(node, [held for held in stored if held.delta.body])
 
 
-def ending_forgets(store: StoreReader, version: Version) -> list[Held]:
-    """The forgets that have ended the memory of this version, or of one that it is a copy of."""
+def covering_forgets(store: StoreReader, version: Version) -> list[Held]:
+    """The forgets of this version, or of one that it is a copy of, that cover late edits too."""
     targets = filter(None, (store.delta(DeltaId(id)) for id in (version.id, *version.origins)))
     ids = (each.forgetting for held in targets for each in binding_forgets(store, held.delta))
-    return [held for held in map(store.delta, ids) if held and is_ending(held.delta)]
+    return [held for held in map(store.delta, ids) if held and covers_late_edits(held.delta)]
 
 
 def is_ended(store: StoreReader, version: Version) -> bool:
-    """The test that `hive.memory.life_cycle.late_edits` takes."""
-    return bool(ending_forgets(store, version))
+    """For `hive.memory.life_cycle.late_edits`: whether they are erased without a held copy."""
+    return any(is_ending(forget.delta) for forget in covering_forgets(store, version))
+
+
+def may_be_update(get: Callable[[DeltaId], Held | None], life: Life, version: Version) -> bool:
+    """For `hive.memory.life_cycle.late_edits`: False for a put.
+
+    A version without a body has either expired, or was erased for keeping a forgotten text. Only
+    the first can have been a put that survived the forget.
+    """
+    if not version.has_body:
+        return not life.has_expired(version)
+    held = get(version.id)
+    return held is not None and is_marked_update(held.delta)
+
+
+def held_copies(store: StoreReader, versions: Iterable[Version]) -> list[CutOff]:
+    """The held copies of these versions, also erased ones. Each has its version's timestamp."""
+    return [
+        kept
+        for version in versions
+        if version.replaces
+        for kept in store.cut_offs(_TIED_COUNT_MAX, (version.hlc, b""))
+        if is_held_copy(kept.delta.header) and kept.delta.header.previous == version.id
+    ]
+
+
+def undecided_copies(store: StoreReader, count_max: int | None = None) -> list[Delta]:
+    """The held copies that nobody has restored or dropped, among the first cut-off entries."""
+    deltas = (kept.delta for kept in islice(all_cut_offs(store), count_max))
+    return [
+        delta
+        for delta in deltas
+        if delta.body and is_held_copy(delta.header) and not store.reissues_of(delta.id)
+    ]

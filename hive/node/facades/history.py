@@ -10,6 +10,7 @@ from typing import Final
 from hive.memory.deltas.audit import is_read_log
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import Held
+from hive.memory.held_edits import is_held_copy
 from hive.memory.proofs.fork import ForkProof
 from hive.protocol.core import Core
 from hive.protocol.peer import Peer
@@ -103,8 +104,13 @@ class History:
         return any(self._keeper.has_timed_out(kept, now_ms) for kept in oldest)
 
     def cause(self, kept: CutOff) -> str:
-        """Why a delta was cut off: a revocation's reason, `policy`, `fork` or `replaced`."""
+        """Why a delta was cut off: a revocation's reason, `policy`, `fork` or `replaced`.
+
+        It is `forget` for the held copy of a late edit.
+        """
         core, delta, header = self._core, kept.delta, kept.delta.header
+        if is_held_copy(header):
+            return "forget"
         if self.is_held(delta):
             return "policy"
         if seals := sealed_forgets.seals_of(core, delta):

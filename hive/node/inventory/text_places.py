@@ -20,6 +20,7 @@ from hive.node.approvals.held_review import HeldReview, Reviewing
 from hive.node.captures import capture_history
 from hive.node.coordination.claim_names import ClaimNames
 from hive.node.erasure.places import Place, Places
+from hive.node.erasure.remains import held_copies
 from hive.node.home import Home
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.items import Restore
@@ -33,7 +34,7 @@ from hive.protocol.certified_log.restoring import governance_as_in
 from hive.protocol.erasure.receipts import Progress, erasable
 from hive.protocol.policy.queued_writes import outbox_as_in
 from hive.protocol.policy.retirement import PURGED, tombstones
-from hive.protocol.ports import Write, all_cut_offs
+from hive.protocol.ports import CutOff, Write, all_cut_offs
 from hive.store.backups.carried_over import cut_offs_as_in, logs_as_in
 from hive.store.backups.previous_store import Note, erase_in
 from hive.store.errors import fault_of
@@ -113,6 +114,20 @@ class CutOffEntries(_NodePlace):
 
     def has_remnants(self) -> bool:
         return bool(self._store.cut_off_ids(b"", 1))
+
+    async def has_edits_of(self, erased: Held) -> bool:
+        """A held edit counts until it is restored, or its bytes have left the file."""
+        store = self._store
+        if not self.has_remnants():
+            return False
+
+        def is_settled(copy: CutOff) -> bool:
+            if copy.delta.body:
+                return bool(store.reissues_of(copy.delta.id))
+            return not copy.row or is_scrubbed(store, copy.row)
+
+        life = await self._node.graph.read_always(lambda x: LifeReader(x, 0).of(erased, ALL))
+        return not all(map(is_settled, held_copies(store, life.versions)))
 
 
 class QueuedWrites(_NodePlace):

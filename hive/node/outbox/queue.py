@@ -21,7 +21,7 @@ from hive.memory.namespaces import prefixes_of
 from hive.memory.reissue import is_copy_of
 from hive.node import clocks
 from hive.node.approvals.held_review import Reviewing
-from hive.node.erasure.remains import is_ended
+from hive.node.erasure.remains import is_ended, may_be_update
 from hive.node.erasure.withdrawals import is_withdrawn
 from hive.node.outbox.families import Families
 from hive.protocol.commands import Declined
@@ -223,9 +223,9 @@ class Outbox:
     async def apply_forgets(self, writes: Sequence[Queued], missed: Container[bytes] = ()) -> None:
         """Erases the writes that a stored forget has reached, such as the edits that keep its text.
 
-        So are its `late_edits`. Under a key, an unconditional put is still sent, and any other
-        new text is refused, which reports it. A withdrawal does not end the memory, so
-        a new text or an invalidation stays for its private copy.
+        So are its `late_edits`, unless it selected by content. An unconditional put is still sent,
+        and any other new text is refused, which reports it. A withdrawal does not end the memory,
+        so a new text or an invalidation stays for its private copy.
         """
         node = self._node
         based = [write for write in writes if write.base and not self.builds_on_hidden(write)]
@@ -234,7 +234,13 @@ class Outbox:
         erased, overtaken = [each.id for each in self.with_successors(erased)], []
         wholes = {id(family): family.whole for family in families.values()}.values()
         has_ended = partial(is_ended, node.store)
-        late = {edit for life in wholes for edit in late_edits(life.versions, has_ended)}
+        late = {
+            edit
+            for life in wholes
+            for edit in late_edits(
+                life.versions, has_ended, partial(may_be_update, self._get, life)
+            )
+        }
         for each in based:
             family, write = families[each.id], each.write
             base, version = family.base_of(each), family.whole.get(each.id)
@@ -252,6 +258,9 @@ class Outbox:
             await self._erase(
                 [self.entries[id] for id in dict.fromkeys(erased) if id in self.entries]
             )
+
+    def _get(self, id: DeltaId) -> Held | None:
+        return queued.held if (queued := self.entries.get(id)) else self._node.store.delta(id)
 
     def _is_action_forgotten(self, queued: Queued) -> bool:
         node, write = self._node, queued.write

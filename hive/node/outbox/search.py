@@ -1,7 +1,8 @@
 """Answers the other nodes of the organisation about this node's outbox, for their subject requests.
 
 A queued write never leaves its node, so the asking node gets only a count. A search erases nothing:
-only this node's operator has seen the write.
+only this node's operator has seen the write. A held edit (`hive.memory.held_edits`) never
+leaves its node either, so it counts as such a write.
 
 A case does not keep its term, so its certificate cannot search again. This node therefore remembers
 which writes a case's search has matched, and which it has cleared. Any other write from before the
@@ -12,16 +13,21 @@ from __future__ import annotations
 
 from typing import Annotated, Final, NamedTuple
 
+import trio
+
+from hive.memory.deltas.delta import Delta
 from hive.memory.erasure.terms import TERM_BYTES_MAX, Term
 from hive.node.concurrency.pacing import paced_map
 from hive.node.concurrency.waiting import until
 from hive.node.erasure.eraser import Eraser
 from hive.node.erasure.matching import Matcher
+from hive.node.erasure.remains import undecided_copies
 from hive.node.facades.all import Facades
 from hive.node.outbox.queue import Outbox
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.policy.queued_writes import Queued
+from hive.protocol.ports import StoreReader
 from hive.trust.capability import covers_namespace
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.codec import Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, NAMESPACE_BYTES_MAX, DeltaId
 from hive.wire.schema import Record, record
@@ -49,13 +55,21 @@ class OutboxReport(Record):
     """Whether the store's file may still have a write that was discarded."""
 
 
+class _Unsent(NamedTuple):
+    delta: Delta
+    at_ms: int
+
+
 class _Search(NamedTuple):
     searched: frozenset[DeltaId] = frozenset()
     matched: frozenset[DeltaId] = frozenset()
 
 
 class OutboxSearch:
-    def __init__(self, facades: Facades, outbox: Outbox, eraser: Eraser) -> None:
+    def __init__(
+        self, store: StoreReader, facades: Facades, outbox: Outbox, eraser: Eraser
+    ) -> None:
+        self._store = store
         self._facades = facades
         self._outbox = outbox
         self._eraser = eraser
@@ -65,35 +79,45 @@ class OutboxSearch:
         """It leaves out the namespaces that may not be in the asking node's region."""
         access = self._facades.access
         writes = [
-            queued
-            for queued in self._outbox.entries.values()
-            if not queued.is_forget and access.may_be_in((region,), queued.write.namespace)
+            write
+            for write in await self._unsent()
+            if access.may_be_in((region,), write.delta.header.namespace)
         ]
         search = self._searches.get(query.case) or _Search()
         if query.term:
             matched = await self._matches(query, writes)
             if query.case:
-                searched = frozenset(queued.id for queued in writes)
+                searched = frozenset(write.delta.id for write in writes)
                 self._searches.put(
                     query.case, _Search(searched, search.matched & searched | matched)
                 )
             return OutboxReport(len(matched), has_remnants=False)
         count = sum(
-            queued.id in search.matched
-            or (queued.at_ms <= query.before_ms and queued.id not in search.searched)
-            for queued in writes
+            delta.id in search.matched
+            or (at_ms <= query.before_ms and delta.id not in search.searched)
+            for delta, at_ms in writes
         )
         return OutboxReport(count, bool(query.case) and not await self._erase_remnants())
 
-    async def _matches(self, query: OutboxQuery, writes: list[Queued]) -> frozenset[DeltaId]:
+    async def _unsent(self) -> list[_Unsent]:
+        held = []
+        if self._store.cut_off_ids(b"", 1):
+            held = await trio.to_thread.run_sync(undecided_copies, self._store)
+        queued = (write for write in self._outbox.entries.values() if not write.is_forget)
+        return [
+            *(_Unsent(write.held.delta, write.at_ms) for write in queued),
+            *(_Unsent(copy, hlc_wall_ms(copy.header.hlc)) for copy in held),
+        ]
+
+    async def _matches(self, query: OutboxQuery, writes: list[_Unsent]) -> frozenset[DeltaId]:
         term = Term(query.term)
         matcher = Matcher(term)
 
-        def match(queued: Queued) -> DeltaId | None:
-            name = queued.write.namespace
+        def match(write: _Unsent) -> DeltaId | None:
+            name = write.delta.header.namespace
             if not covers_namespace(query.prefix, name):
                 return None
-            return queued.id if matcher.fields(queued.held.delta) or term.scope_in(name) else None
+            return write.delta.id if matcher.fields(write.delta) or term.scope_in(name) else None
 
         return frozenset(filter(None, await paced_map(match, writes)))
 

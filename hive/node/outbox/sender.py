@@ -26,15 +26,16 @@ from hive.errors import (
 from hive.memory.deltas.authoring import Draft, OnConflict
 from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody
 from hive.memory.deltas.delta import SALT_BYTES, Kind
+from hive.memory.deltas.version_hints import is_marked_update
 from hive.memory.life_cycle import Version, is_overtaken
 from hive.memory.moved import with_new_ends
-from hive.memory.reissue import first_signed_ms, reissue_draft
+from hive.memory.reissue import as_first_version, first_signed_ms, reissue_draft
 from hive.node import clocks
 from hive.node.approvals.held_review import Reviewing
 from hive.node.approvals.pending_writes import request_approval
 from hive.node.captures.capture_history import is_captured
 from hive.node.captures.privacy import require_private
-from hive.node.erasure.remains import remains_of, versions_of
+from hive.node.erasure.remains import covering_forgets, remains_of, versions_of
 from hive.node.facades.network import Network
 from hive.node.memories.admission import (
     Admitting,
@@ -314,6 +315,10 @@ class OutboxSender:
         draft = replace(draft, body=with_new_ends(draft.body, real_id), on_conflict=rule)
         if isinstance(draft.body, ForgetBody):
             return [*await self._further_forgets(queued, draft.body), draft]
+        is_update = not has_key or is_marked_update(queued.held.delta)
+        if is_update and known and not current and covering_forgets(self._node.store, known):
+            # Its author has overridden the forget. As an update it would be a late edit again.
+            return [as_first_version(draft, queued.held.delta.header)]
         return [draft]
 
     async def _current(self, queued: Queued) -> Version | None:

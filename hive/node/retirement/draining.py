@@ -17,6 +17,7 @@ from hive.memory.deltas.log import Head
 from hive.node import clocks
 from hive.node.concurrency.waiting import until
 from hive.node.coordination.requests import Ordering
+from hive.node.erasure.remains import undecided_copies
 from hive.node.presentation.labels import listed_names
 from hive.node.retirement.agent_transfer import unmovable_agents
 from hive.node.retirement.contents import stranded_histories
@@ -112,7 +113,8 @@ class Drain:
         if count := sum(action.is_open(record_time_ms()) for action in actions if action):
             yield f"{count} writes on {name} await approval: see `hive policy pending`"
         cut_off = filter(node.facades.history.awaits_restore, all_cut_offs(node.store))
-        if any(kept.delta.header.kind != Kind.FORGET for kept in cut_off):
+        has_writes = any(kept.delta.header.kind != Kind.FORGET for kept in cut_off)
+        if has_writes or undecided_copies(node.store):
             yield (
                 f"{name} has cut-off writes, which do not move: see `hive cut-off list` there, and "
                 "restore or drop them"

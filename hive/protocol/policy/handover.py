@@ -22,6 +22,7 @@ from typing import Annotated, Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head, Held, State
+from hive.memory.held_edits import is_held_copy
 from hive.policy.regions import admits
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
@@ -273,7 +274,7 @@ class Handover(Component):
         self._cut_off_at_us = now.monotonic_us + (SECOND_US if self._cut_off_after else REVIEW_US)
         lost = [kept.delta for kept in page if core.holding.is_lost(kept.delta.header.namespace)]
         by_source: dict[tuple[str, bytes | None], list[DeltaId]] = {}
-        for delta in (delta for delta in lost if delta.body):
+        for delta in (delta for delta in lost if delta.body and not is_held_copy(delta.header)):
             author_org = core.trust.org_of(RecordId(delta.header.leaf))
             by_source.setdefault((delta.header.namespace, author_org), []).append(delta.id)
         self._cut_off_offers = [

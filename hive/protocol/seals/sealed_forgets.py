@@ -15,6 +15,7 @@ from typing import Final
 
 from hive.memory.deltas.delta import Delta, Header, Kind
 from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.held_edits import is_held_copy
 from hive.policy.decisions import ALLOW
 from hive.protocol.core import Core
 from hive.protocol.ingress.batches import forgets_in
@@ -41,6 +42,8 @@ def _signers(core: Core, delta: Delta) -> tuple[Chain | None, Chain | None, int]
 
 def seals_of(core: Core, delta: Delta) -> list[Sealed]:
     """The revocations of its author and its writer that exclude a delta."""
+    if is_held_copy(delta.header):  # no revocation lists it, because it was never in a log
+        return []
     header, chains = delta.header, filter(None, _signers(core, delta)[:2])
     found = (
         core.trust.local_standing(each, header.chain, header.sequence, delta.id) for each in chains

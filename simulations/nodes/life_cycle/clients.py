@@ -380,6 +380,9 @@ class Clients:
         stored = frozenset(each for each in others if not each.is_provisional)
         covered = {each.id for each in Model(Holdings(stored), 0).after_forget}
         is_covered = not covered.isdisjoint(forget.targets)
+        named = filter(None, map(self._observer.writes.get, forget.targets))
+        puts = [write.id for write in named if write.key is not None and not write.is_update]
+        self._session.expect("L1", node, "puts that an automatic forget takes", puts, [])
         self._session.expect("L1", node, "an automatic forget takes a late edit", is_covered, True)
         self._session.report.counts["late edits forgotten"] += 1
 

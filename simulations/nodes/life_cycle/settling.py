@@ -10,6 +10,7 @@ from hive.errors import NotYetReplicated, QuorumNotMet, StateError
 from hive.wire.ids import Inception
 
 from ..pools.templates import await_ready
+from ..reference.model import Holdings, Model
 from ..script import FOUNDER
 from ..session import LostNode, Session
 from ..world import NotSettled
@@ -111,6 +112,7 @@ class Settler:
         session.expect("P9", "", "bodies that are never fetched", self._unfetched(), [])
         session.expect("L1", "", "updates that outlive a forget", self._late_edits(), [])
         session.expect("P9", "", "writes that are never sent", await self._outboxes.unsent(), [])
+        await self._drop_held_edits()
         session.policies.learn((await session.call(FOUNDER, "policy_show"))["policies"], actions)
         was_calm, session.is_calm, self.revert_count = session.is_calm, True, 0
         session.without_orderer.clear()
@@ -179,6 +181,22 @@ class Settler:
                     await self.vote(action, "policy_approve")
             await self._world.advance(SWEEP_S)
         return bool(ids)
+
+    async def _drop_held_edits(self) -> None:
+        """Each operator decides against them. That needs no agent, and so no approval."""
+        session = self._session
+        writes = session.observer.writes.values()
+        for node in self._nodes:
+            if not (held := session.observer.holdings(node).held_edits):
+                continue
+            logged = frozenset(write for write in writes if not write.is_provisional)
+            by_content = logged - {write for write in logged if write.is_ending}
+            uncovered = sorted(x.id for x in held - Model(Holdings(by_content), 0).after_forget)
+            session.expect("L1", node, "edits held without a forget by content", uncovered, [])
+            listed = await session.call(node, "cut_off_list", count=1_000, restored=True)
+            if ids := [entry["id"] for entry in listed["entries"] if entry["cause"] == "forget"]:
+                session.report.counts["held edits dropped"] += len(ids)
+                await session.call(node, "cut_off_drop", ids=ids, local=True)
 
     def _late_edits(self) -> list[str]:
         """Those that still lack their own forget. An approver may keep it waiting."""

@@ -42,6 +42,10 @@ class Write:
     """When it was first signed or queued. A copy keeps this time."""
     is_ending: bool = False
     """A forget that also covers the updates that it did not know."""
+    is_holding: bool = False
+    """The same, but a node keeps a copy of such an update's new text, and an outbox refuses it."""
+    is_update: bool = False
+    """A version with a key that is no put."""
     is_automatic: bool = False
     """A forget that a node wrote by itself, for such an update."""
 
@@ -65,6 +69,8 @@ class Holdings:
     dropped: frozenset[Write] = frozenset()
     """Logged writes whose bodies it has removed, although no forget names them. They matter only
     beside cut-off writes, and are otherwise left out."""
+    held_edits: frozenset[Write] = frozenset()
+    """The late edits of which it keeps a copy for its operator."""
     held_back: frozenset[Write] = frozenset()
     """Writes that a later policy voided, or that an orderer never committed. They have no effect,
     but their text is kept."""
@@ -120,10 +126,11 @@ class Model:
         held = holdings.logged | holdings.cut_off | holdings.held_back
         self._held = held = held | holdings.outbox
         applied = holdings.logged | holdings.cut_off  # cutting a forget off does not undo it
-        self.after_forget = self._built_on_ended(applied)
+        self.after_forget = self._built_on(x for x in applied if x.is_ending or x.is_holding)
         """The updates that a forget covers without naming them. An outbox erases them by itself."""
         self.forgotten = self._forgotten_by(applied)
-        self.forgotten |= {each for each in self.after_forget if each.is_provisional}
+        after_ending = self._built_on(each for each in applied if each.is_ending)
+        self.forgotten |= {each for each in after_ending if each.is_provisional}
         self.expired = {each for each in held if 0 < each.expires_at_ms <= now_ms}
         for each in self.expired & holdings.logged:
             self.expired |= self._ancestors[each]
@@ -141,12 +148,15 @@ class Model:
         named |= {id for each in self._held if each.id in named for id in each.origins}
         return {x for x in self._held if named & {x.id, *x.origins, *x.text_from}}
 
-    def _built_on_ended(self, writes: Iterable[Write]) -> set[Write]:
-        endings = (each for each in writes if each.is_ending and not each.is_provisional)
-        reached = {id for each in endings for id in each.targets}
+    def _built_on(self, forgets: Iterable[Write]) -> set[Write]:
+        named = {id for each in forgets if not each.is_provisional for id in each.targets}
+        reached = set(named)
         found = set[Write]()
         for each in sorted(self._held) if reached else ():
-            is_update = each.kind == "version" and each.key is None
+            is_put = (
+                each.key is not None and not each.is_update and named.isdisjoint(each.text_from)
+            )
+            is_update = each.kind == "version" and not is_put
             if is_update and not reached.isdisjoint(each.targets[:1]):
                 found.add(each)
             if each in found or not reached.isdisjoint((each.id, *each.origins)):
@@ -306,7 +316,7 @@ class Model:
         return sorted({dispute.org for dispute, _ in self._about(version, "dispute")})
 
     def kept_texts(self) -> set[str]:
-        return {each.text for each in self.kept}
+        return {each.text for each in self.kept | self.holdings.held_edits}
 
     def tagged(self, tag: str) -> list[Memory]:
         """What a forget by tag selects. For a removed memory, the version before counts too."""

@@ -14,8 +14,10 @@ from hive.api.erasure import late_edits
 from hive.memory.deltas.bodies import ForgetBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.expiry import expires_at_ms, replaced_by
-from hive.memory.deltas.forget_marks import is_ending
+from hive.memory.deltas.forget_marks import covers_late_edits, is_ending
 from hive.memory.deltas.log import State
+from hive.memory.deltas.version_hints import is_marked_update
+from hive.memory.held_edits import is_held_copy
 from hive.memory.reissue import first_signed_ms, origins_of
 from hive.node.presentation.views import body_of
 from hive.protocol import ports
@@ -114,6 +116,8 @@ class Observer:
             expires_at_ms=expires_at_ms(header),
             signed_ms=first_signed_ms(header),
             is_ending=is_ending(delta),
+            is_holding=covers_late_edits(delta) and not is_ending(delta),
+            is_update=bool(content) and is_marked_update(delta),
             is_automatic=isinstance(body, ForgetBody) and body.reason == late_edits.REASON,
         )
 
@@ -145,6 +149,7 @@ class Observer:
             cut_off=frozenset(cut_off),
             bodiless=frozenset(bodiless),
             dropped=frozenset(dropped if cut_off else ()),
+            held_edits=frozenset(self._held_edits(store)),
             held_back=frozenset(held_back),
             queued=frozenset(queued),
             refused=frozenset(refused),
@@ -155,6 +160,11 @@ class Observer:
         self.ever_set_aside |= cut_off | held_back
         self._holdings[node] = store, found
         return found
+
+    def _held_edits(self, store: ports.StoreReader) -> list[Write]:
+        copies = (kept.delta for kept in ports.all_cut_offs(store) if kept.delta.body)
+        ids = (copy.header.previous.hex() for copy in copies if is_held_copy(copy.header))
+        return [self.writes[id] for id in ids if id in self.writes]
 
     def _read_outbox(
         self, node: str, store: ports.StoreReader

@@ -27,7 +27,7 @@ async def apart(world, one, namespace=SHARED, **fields):
     ("operation", "selection"),
     [
         ("forget", None),
-        ("forget_matching", {"contains": "noon"}),
+        ("forget_matching", {"prefix": "commons", "source": "ward"}),
         ("subject_erase", {"term": SECRET}),
     ],
 )
@@ -35,7 +35,7 @@ def test_concurrent_updates_are_erased_on_every_node(operation, selection):
     @scenario
     async def _(world, one, two):
         await one.write("A bystander", SHARED)
-        id = await apart(world, one)
+        id = await apart(world, one, source="ward")
         await getattr(one, operation)(**selection or {"ids": [id]})
         await two.update(id=id, tags=["keeps the text"])
         await two.update(id=id, text=f"{SECRET} rests at one")
@@ -48,7 +48,105 @@ def test_concurrent_updates_are_erased_on_every_node(operation, selection):
             assert not world.files_containing(name, SECRET)
 
 
-def test_a_write_under_a_key_survives():
+def test_an_update_under_a_key_is_erased_and_a_newer_put_is_spared():
+    @scenario
+    async def _(world, one, two):
+        alone = await one.write(f"{SECRET} sleeps at noon", SHARED, key="sleep")
+        id = await apart(world, one, key="rest")
+        await two.update(id=alone, tags=["keeps the text"])
+        await two.update(id=alone, text=f"{SECRET} sleeps at one")
+        await two.update(id=id, text=f"{SECRET} rests at one")
+        await one.forget(ids=[id, alone])
+        await one.write("Somebody else rests", SHARED, key="rest")
+        await come_to_rest(world)
+        assert await one.texts(SHARED) == await two.texts(SHARED) == ["Somebody else rests"]
+        assert not await two.traces()
+
+
+def test_many_late_edits_share_a_second_forget():
+    @scenario
+    async def _(world, one, two):
+        items = [{"text": f"Patient {number} is in ward 4"} for number in range(20)]
+        ids = (await one.remember_many(items=items, namespace=SHARED))["ids"]
+        await world.settle()
+        world.partition("acme-2")
+        for number, id in enumerate(ids):
+            await two.update(id=id, text=f"Patient {number} is in ward 5")
+        await one.forget(ids=ids)
+        await come_to_rest(world)
+        assert await one.texts(SHARED) == await two.texts(SHARED) == []
+        log = (await one.log(namespace=SHARED, count=100))["entries"]
+        assert sum(entry["kind"] == "forget" for entry in log) < len(ids) // 2
+
+
+async def held_texts(node):
+    entries = (await node.cut_off_list())["entries"]
+    assert {entry["cause"] for entry in entries} <= {"forget"}
+    return {entry["text"]: entry["id"] for entry in entries}
+
+
+def test_after_a_forget_by_content_a_new_text_is_held_until_a_person_decides():
+    @scenario
+    async def _(world, one, two):
+        ids = [await one.write(f"Draft {n}", SHARED, tags=["draft"]) for n in range(4)]
+        signed = await apart(world, one, key="offer", tags=["draft"])
+        retagged, dropped, erased, renamed = ids
+        await two.update(id=signed, text="The offer is signed", tags=["final"])
+        await two.update(id=retagged, tags=["final"])
+        await two.update(id=dropped, text="An earlier wording")
+        await two.update(id=dropped, text=f"{SECRET} to drop")
+        await two.update(id=erased, text=f"{SECRET} to forget")
+        await two.update(id=renamed, text=f"{SECRET} about Dora Vogel")
+        await one.forget_matching(tags=["draft"])
+        await come_to_rest(world)
+        held = await held_texts(one)
+        endings = ("to drop", "to forget", "about Dora Vogel")
+        assert set(held) == {"The offer is signed", *(f"{SECRET} {end}" for end in endings)}
+        assert await held_texts(two) == held
+        for name in world.names:
+            assert not (await world.call(name, "list", include_superseded=True))["memories"]
+            await world.call(name, "compact")
+        assert not world.files_containing("bell-1", SECRET)
+        assert next(iter(held.values()))[:12] in str(await one.doctor())
+        pending = {"acme-1": "pending", "acme-2": "pending", "bell-1": "erased"}
+        assert await one.receipts(dropped) == pending
+
+        await one.cut_off_restore(ids=[held["The offer is signed"]])
+        await one.cut_off_drop(ids=[held[f"{SECRET} to drop"]])
+        await two.forget(ids=[erased])
+        assert "the outbox of acme-2" in str(
+            (await one.subject_find(term="Dora Vogel"))["warnings"]
+        )
+        request = await one.subject_erase(term="Dora Vogel")
+        await come_to_rest(world)
+        assert (await two.get(key="offer", namespace=SHARED))["tags"] == ["final"]
+        for node in (one, two):
+            assert await node.texts(SHARED) == ["The offer is signed"]
+            assert not await held_texts(node)
+            assert "writes_cut_off" not in str(await node.doctor())
+            assert not await node.traces()
+        assert not await one.outstanding(request)
+        for id in (signed, dropped):
+            assert set((await one.receipts(id)).values()) == {"erased"}
+
+
+def test_a_held_edit_is_no_sealed_write_of_its_revoked_author():
+    @scenario
+    async def _(world, one, two):
+        await two.agent_issue(name="editor")
+        id = await apart(world, one, "acme/notes")
+        await two.update(id=id, text=f"{SECRET} rests at one", agent="editor")
+        await one.forget(ids=[id], hold_edits=True)
+        await come_to_rest(world)
+        await world.revoke_agent("acme-2", "editor")
+        await come_to_rest(world)
+        for name in ("acme-1", "acme-2"):
+            node = world.node(name)
+            (kept,) = node.store.cut_offs(2)
+            assert not node.history.awaits_restore(kept)
+
+
+def test_a_put_survives():
     @scenario
     async def _(world, one, two):
         await apart(world, one, key="rest")
@@ -76,7 +174,7 @@ def test_what_survived_a_forget_without_the_mark_stays_and_can_be_updated(monkey
 
 def test_a_node_that_stopped_before_its_second_forget_writes_it_after_a_start(monkeypatch):
     async def do_nothing(*_):
-        pass
+        return []
 
     @scenario
     async def _(world, one, two):
@@ -107,10 +205,11 @@ def test_approvers_get_one_request_for_the_late_edit():
         assert await one.texts(FORGETS) == await two.texts(FORGETS) == []
 
 
-def test_a_queued_update_is_erased_in_its_outbox():
+@pytest.mark.parametrize("key", [None, "rest"])
+def test_a_queued_update_is_erased_in_its_outbox(key):
     @offline.run
     async def _(world, laptop, office):
-        id = (await office("remember", text=f"{SECRET} rests at noon"))["id"]
+        id = (await office("remember", text=f"{SECRET} rests at noon", key=key))["id"]
         await offline.disconnect(world)
         for hour in ("one", "two"):
             assert (await laptop("update", id=id, text=f"{SECRET} rests at {hour}"))["queued"]

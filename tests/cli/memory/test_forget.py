@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from hive import connect
+from hive.api.erasure.steps import checking
 from tests.support.cli.shell import Laptop
 from tests.support.node.node_world import found
 
@@ -215,3 +216,16 @@ def test_a_tag_or_kind_with_a_comma_is_read_and_forgotten_as_the_hint_says(lapto
         assert [x["text"] for x in laptop.ask("list", *words)["memories"]] == ["He has diabetes"]
     laptop.ask("forget", *hint, "--yes")
     assert [x["text"] for x in laptop.ask("list")["memories"]] == ["Eva Smith met John Roth"]
+
+
+@pytest.mark.parametrize(
+    ("words", "is_ended"), [(("--tag", "draft"), False), (("--source", "desk"), True)]
+)
+def test_confirmed_matches_get_the_mark_of_their_filter(laptop, monkeypatch, words, is_ended):
+    marks = []
+    monkeypatch.setattr("cli.common.session.Session.confirm", lambda *_: None)
+    monkeypatch.setattr(checking, "ending", lambda draft: marks.append(True) or draft)
+    monkeypatch.setattr(checking, "holding", lambda draft: marks.append(False) or draft)
+    laptop.ask("remember", "An offer", "--tag", "draft", "--source", "desk")
+    assert laptop.ask("forget", *words)["forgets"]
+    assert set(marks) == {is_ended}

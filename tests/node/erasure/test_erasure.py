@@ -57,14 +57,15 @@ def test_a_forget_erases_queued_edits_of_an_edit_that_it_did_not_know(is_cut_off
         assert (await states(laptop), world.files_containing(LAPTOP, "Anna Schmidt")) == ({}, [])
 
 
-def test_a_queued_new_text_survives_a_forget_only_under_a_key():
+@pytest.mark.parametrize("note_key", ["note", None])
+def test_after_a_forget_by_tag_a_queued_put_is_sent_and_a_queued_update_is_refused(note_key):
     @run
     async def _(world, laptop, office):
-        note = (await office("remember", text="zqmarker", key="note"))["id"]
+        note = (await office("remember", text="zqmarker", key=note_key, tags=["old"]))["id"]
         for key in ("rewritten", "absent"):
-            await office("remember", text="first", key=key)
+            await office("remember", text="first", key=key, tags=["old"])
         await disconnect(world)
-        await office("forget_matching", namespace="acme")
+        await office("forget_matching", tags=["old"])
         await office("remember", text="second", key="rewritten")
         await world.advance(1)
         await laptop("update", id=note, tags=["keeps the text"])
@@ -83,6 +84,7 @@ def test_a_queued_new_text_survives_a_forget_only_under_a_key():
 
         await laptop("outbox_retry", overwrite=True)
         await reconnect(world)
+        await world.advance(5)  # a second forget would have followed
         assert (await office("get", id=new))["text"] == "A new text"
         assert LAPTOP not in await unconfirmed(office, note)
 

@@ -14,7 +14,7 @@ from hive.api.erasure.steps.plan import Fate, Plan, Selection, Target
 from hive.api.erasure.steps.related import pending_targets, with_related
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody
-from hive.memory.deltas.forget_marks import ending
+from hive.memory.deltas.forget_marks import ending, holding
 from hive.memory.deltas.log import Held
 from hive.memory.relocation import WITHDRAWN
 from hive.node.concurrency.pacing import paced_map
@@ -72,7 +72,8 @@ def _fate_of(call: Call, selection: Selection, held: Held) -> Fate:
 
 def _drafts(plan: Plan, reason: str) -> list[tuple[str, Draft]]:
     erased = plan.having(Fate.ERASE, Fate.ERASE_OWN_COPY_AND_QUEUE, Fate.DROP_PENDING)
-    drafts = [(namespace, ending(draft)) for namespace, draft in forgetting(erased, reason)]
+    mark = holding if plan.selection.holds_late_edits else ending
+    drafts = [(namespace, mark(draft)) for namespace, draft in forgetting(erased, reason)]
     if withdrawn := plan.having(Fate.WITHDRAW):
         drafts += forgetting(withdrawn, f"{WITHDRAWN}: {reason}" if reason else WITHDRAWN)
     on_conflict = plan.selection.on_conflict

@@ -59,7 +59,8 @@ class Matching:
         self._filter = self._filter_for(wanted)
         self._present = projects.present_name(call, prefix)
         self._may_skip_own = bool(wanted.authors) and call.agent in wanted.authors
-        self._selection = Selection(Leftovers(call))
+        tests_content = bool(contains or wanted.tags or wanted.kinds or wanted.where)
+        self._selection = Selection(Leftovers(call), holds_late_edits=tests_content)
         self._matches: list[list[Held]] = []
         """The versions of each match that the agent may forget."""
         self._skipped: list[Held] = []

@@ -27,6 +27,10 @@ class Selection:
     """Namespaces and keys whose pending puts go too, beside those of the entries."""
     withdrawn: set[DeltaId] = field(default_factory=set)
     """The entries whose copies in other namespaces stay."""
+    alone: set[DeltaId] = field(default_factory=set)
+    """The entries that take no related ones with them, because their memory may live on."""
+    holds_late_edits: bool = False
+    """The entries were chosen by their content, which a concurrent update may have changed."""
     ownerless: list[Held] = field(default_factory=list)
     """Further entries, which only the operator may erase, and which the agent may not read."""
     on_conflict: OnConflict = OnConflict.DEFAULT

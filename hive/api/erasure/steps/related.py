@@ -29,10 +29,12 @@ from hive.trust.capability import FORGET_ANY
 
 async def with_related(call: Call, selection: Selection) -> list[Held]:
     """The selected entries with their copies, cut-off versions and queued writes."""
-    whole = [held for held in selection.entries if held.delta.id not in selection.withdrawn]
+    entries = [held for held in selection.entries if held.delta.id not in selection.alone]
+    whole = [held for held in entries if held.delta.id not in selection.withdrawn]
     found = await with_cut_off_relatives(call, await with_copies(call, whole))
-    found += [held for held in selection.entries if held.delta.id in selection.withdrawn]
-    return found + await _queued_writes(call, selection, found)
+    found += [held for held in entries if held.delta.id in selection.withdrawn]
+    found += await _queued_writes(call, selection, found)
+    return found + [held for held in selection.entries if held.delta.id in selection.alone]
 
 
 async def pending_targets(call: Call, selection: Selection) -> list[Held]:
@@ -84,7 +86,8 @@ async def _pending_puts(call: Call, selection: Selection) -> list[Action]:
     others = [write for write in own_open_writes(call, "") if write not in selection.pending_writes]
     if not others:
         return []
-    keys = await _keys(selection, selection.entries)
+    entries = (held for held in selection.entries if held.delta.id not in selection.alone)
+    keys = await _keys(selection, entries)
     names = {namespace for namespace, _ in keys}
     nearby = [
         action

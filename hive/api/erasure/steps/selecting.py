@@ -15,7 +15,8 @@ from hive.api.calls.admission import decide, require_repeatable
 from hive.api.calls.call import Call
 from hive.api.calls.results import Memory
 from hive.api.coordination.ordered_keys import OrderedKeys, require_immediate
-from hive.api.cut_off.lookup import cut_off_with_key, find_to_forget
+from hive.api.cut_off.lookup import as_held, cut_off_with_key, find_to_forget
+from hive.api.cut_off.restoring import restored_as
 from hive.api.erasure.copies import was_copied_without_link
 from hive.api.erasure.filtering import stored_versions
 from hive.api.erasure.leftovers import Leftovers
@@ -33,6 +34,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
 from hive.memory.scopes import id_of
 from hive.node.concurrency.pacing import paced_map
+from hive.node.erasure.remains import held_copies, versions_of
 from hive.node.erasure.split_items import Item
 from hive.policy.decisions import ALLOW
 from hive.wire.ids import DeltaId
@@ -60,7 +62,19 @@ async def add_versions(call: Call, selection: Selection) -> None:
     for held in selection.entries:
         if held.delta.id not in versions:
             versions |= {version.delta.id: version for version in await stored_versions(call, held)}
+    versions |= {held.delta.id: held for held in await _held_edits(call, selection)}
     selection.entries = forgettable(call, await _with_whole_items(call, [*versions.values()]))
+
+
+async def _held_edits(call: Call, selection: Selection) -> list[Held]:
+    """A second forget of a memory's old id also erases the edits that the first one has held."""
+    erased = [held.delta.id for held in selection.entries if not held.delta.body]
+    if selection.holds_late_edits or not (erased and call.node.store.cut_off_ids(b"", 1)):
+        return []
+    copies = held_copies(call.node.store, (await versions_of(call.node, erased)).values())
+    return [
+        as_held(kept) for kept in copies if kept.delta.body and not restored_as(call, kept.delta)
+    ]
 
 
 async def _find(call: Call, id: str) -> Held:

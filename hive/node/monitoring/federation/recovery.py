@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Sequence
 from itertools import islice
+from typing import Final
 
 from hive.errors import HiveError
 from hive.federation.file import current_orgs, holds_root
-from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.delta import Delta, Kind
 from hive.node import clocks
 from hive.node.assembly.parts import NodeParts
 from hive.node.credentials.tokens import CONFIRM_STEPS, REVERTED_HINT
+from hive.node.erasure.remains import undecided_copies
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, sentence, stopping
 from hive.protocol.ports import all_cut_offs
@@ -18,6 +21,12 @@ from hive.trust.identity.clones import sources_of
 from hive.trust.records import NodeRecord
 from hive.wire.clock import iso_time
 from hive.wire.ids import Inception
+
+_NAMED_COUNT_MAX: Final = 5
+_HELD_REMEDY: Final = (
+    "Read them with `hive cut-off list`. Keep one with `hive cut-off restore ID`, or erase it "
+    "with `hive cut-off drop ID`."
+)
 
 
 def clock_findings(node: NodeParts) -> list[Finding]:
@@ -148,6 +157,20 @@ def void_record_findings(node: NodeParts) -> list[Finding]:
     ]
 
 
+def _held_edit_findings(copies: Sequence[Delta]) -> list[Finding]:
+    if not copies:
+        return []
+    ids = ", ".join(copy.id.hex()[:12] for copy in copies[:_NAMED_COUNT_MAX])
+    return [
+        Code.WRITES_CUT_OFF.finding(
+            cause="A forget by filter erased memories while another node edited them. The edits "
+            "are hidden, and erasure receipts stay pending until you decide.",
+            remedy=_HELD_REMEDY,
+            detail=f"edits: {len(copies)}, starting with {ids}",
+        )
+    ]
+
+
 def cut_off_findings(node: NodeParts, count_max: int | None = None) -> list[Finding]:
     """A warning while acknowledged writes or forgets are beyond a seal.
 
@@ -157,8 +180,9 @@ def cut_off_findings(node: NodeParts, count_max: int | None = None) -> list[Find
     kept = list(filter(history.awaits_restore, islice(all_cut_offs(node.store), count_max)))
     writes = [each for each in kept if each.delta.header.kind != Kind.FORGET]
     forgets = [each for each in kept if history.open_targets(each.delta)]
+    held = undecided_copies(node.store, count_max)
     if not (writes or forgets):
-        return []
+        return _held_edit_findings(held)
     detail = f"writes: {len(writes)}, forgets: {len(forgets)}"
     if ends_ms := list(filter(None, map(history.kept_until_ms, writes + forgets))):
         detail += f"; kept until {iso_time(min(ends_ms))}"
@@ -166,6 +190,9 @@ def cut_off_findings(node: NodeParts, count_max: int | None = None) -> list[Find
         "Read them with `hive cut-off list`. If no thief wrote them, run `hive "
         "cut-off restore --all`; otherwise `hive cut-off drop ID`."
     )
+    if held:  # `--all` would restore these too
+        detail += f"; edits of forgotten memories: {len(held)}"
+        remedy = f"First decide on those with the cause `forget`. {_HELD_REMEDY} Then: {remedy}"
     return [
         Code.WRITES_CUT_OFF.finding(
             cause="A revocation cut off entries of this organisation. Such writes are hidden, "

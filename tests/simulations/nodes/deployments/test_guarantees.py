@@ -81,7 +81,7 @@ def test_a_drawn_script_finds_that(monkeypatch, name):
     """
     patches, seed, check = MUTANTS[name]
     monkeypatch.setattr("simulations.nodes.generator.draw_ending", lambda *_: [])
-    for name in ("add_obstacles", "add_last_steps", "add_recovery"):
+    for name in ("add_obstacles", "add_late_edits", "add_last_steps", "add_recovery"):
         monkeypatch.setattr(f"simulations.nodes.generator.{name}", lambda _, script: script)
     case = case_of(SCENARIO, seed)
     assert run(case).violations == ()

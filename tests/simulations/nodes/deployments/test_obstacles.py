@@ -150,6 +150,7 @@ def test_a_script_that_leaves_out_a_feature_has_no_obstacles():
 @pytest.mark.parametrize("name", MUTANTS)
 def test_a_drawn_script_finds_that(monkeypatch, name):
     patches, seed, check = MUTANTS[name]
+    monkeypatch.setattr("simulations.nodes.generator.add_late_edits", lambda _, script: script)
     case = case_of(SCENARIO, seed)
     with monkeypatch.context() as patch:
         for target, mutant in patches.items():

@@ -418,6 +418,25 @@ def test_the_nodes_forget_the_updates_that_were_concurrent_with_a_forget():
     assert outcome.sometimes["late edits forgotten"]
 
 
+def test_a_forget_by_tag_holds_a_late_update_and_spares_a_late_put():
+    script = """
+        1 acme-1 remember in=acme/shared tag=red
+        2 acme-1 put in=acme/shared key=door tag=red
+        3 acme-1 put in=acme/shared key=gate tag=red
+        4 acme-1 settle
+        5 acme-2 partition
+        6 acme-2 update of=1
+        7 acme-2 update of=2
+        8 acme-2 put in=acme/shared key=gate
+        9 acme-2 update of=3
+        10 acme-1 forget-tag in=acme/shared tag=red
+        11 acme-1 put in=acme/shared key=door
+        12 acme-1 settle"""
+    outcome = run(scripted(script))
+    assert outcome.violations == ()
+    assert outcome.sometimes["held edits dropped"] >= 2
+
+
 def test_a_forget_that_awaits_approval_during_a_restore_is_requested_again(monkeypatch):
     erased, check = [], Reader.check_all
 
