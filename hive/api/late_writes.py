@@ -9,6 +9,7 @@ sharing has stopped or is paused. Only this node does so, and the writes get pri
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from itertools import groupby
 from typing import Any, Final, TypeAlias
@@ -17,6 +18,7 @@ import trio
 
 from hive.batches import batched
 from hive.errors import HiveError
+from hive.node.concurrency.passes import SOON, Passes
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.erasure.forget_repeater import repeat_forgets_now
 from hive.node.node import Node
@@ -25,7 +27,8 @@ from hive.protocol.ports import CutOff, all_cut_offs
 from hive.protocol.roster.members import Member
 from hive.wire.ids import DeltaId, Inception, peer_id
 
-POLL_S: Final = 2
+TURN_CHECK_S: Final = 2
+"""How often a node with late writes checks whether its turn has come."""
 SETTLE_S: Final = 4
 """Lets the forgets and re-issues arrive that other nodes already have."""
 TURN_S: Final = 15
@@ -47,8 +50,11 @@ class LateWrites:
         checked_bytes = 0
         checked_withheld: list[DeltaId] = []
         failures = Failures()
+        passes = Passes(node.driver.changed)
+        deadline = SOON
         while True:
-            await trio.sleep(POLL_S)
+            await passes.next(deadline)
+            deadline = math.inf
             try:
                 withheld = node.history.withheld_writes()
                 if (ids := [kept.delta.id for kept in withheld]) != checked_withheld:
@@ -62,6 +68,7 @@ class LateWrites:
             except HiveError as error:
                 node.log.write("warning", "retirement_step", step="restore", reason=str(error))
                 await failures.pause(RETRIES)
+                deadline = SOON
 
     async def _restore_in_turn(self) -> None:
         found_at_s = trio.current_time()
@@ -69,7 +76,7 @@ class LateWrites:
         for kept in await self.find():
             waiting.setdefault(kept.delta.header.namespace, set()).add(kept.delta.id)
         while waiting:
-            await trio.sleep(POLL_S)
+            await trio.sleep(TURN_CHECK_S)
             waited_s = trio.current_time() - found_at_s
             due = [name for name in waiting if waited_s >= self._turn_s(name)]
             if due and self._is_current():

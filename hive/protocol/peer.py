@@ -119,6 +119,12 @@ class Peer(Assembly):
         self._notice_shared_changes()
         return self.core.timers.earliest()
 
+    @property
+    def unstored_version(self) -> tuple[int, ...]:
+        """Changes with the contacts, the links and the withheld writes, which no commit reports."""
+        withheld = self.healing.replay.withheld
+        return self.handshakes.change_count, len(self.core.connected), len(withheld)
+
     def _notice_shared_changes(self) -> None:
         """Reschedules all timers if state has changed that many of the deadlines depend on."""
         core = self.core

@@ -106,11 +106,16 @@ def build_life_cycle(node: NodeParts) -> None:
     node.projects = Projects(
         node,
         is_catching_up=lambda: node.networking.first_catch_up.is_new(),
-        on_change=lambda: node.kinds.projects.publish(),
+        on_change=partial(_projects_changed, node),
     )
     node.deliveries = Deliveries(node, node.networking.servers)
     node.relocator = Relocator(node)
     node.outbox_sender = OutboxSender(node)
+
+
+def _projects_changed(node: NodeParts) -> None:
+    node.kinds.projects.publish()
+    node.driver.changed.notify()  # the table is committed without the driver
 
 
 def build_maintenance(node: NodeParts) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import replace
 from typing import Final, Protocol
 
@@ -11,6 +12,7 @@ from hive.errors import HiveError
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Kind
 from hive.memory.reissue import reissue_draft
+from hive.node.concurrency.passes import SOON, Passes
 from hive.node.config import NodeConfig
 from hive.node.facades.all import Facades
 from hive.node.identity.agents import Agents
@@ -22,8 +24,6 @@ from hive.protocol.ports import CutOff, all_cut_offs
 from hive.store.lmdb.store import LmdbStore
 from hive.wire.ids import DeltaId, Inception
 
-GATHER_S: Final = 2
-"""How long commits accumulate before a pass. A pass that leaves work is also repeated after it."""
 PAUSE_S_PER_FORGET: Final = 0.02
 """Keeps the cost low while many forgets wait for the operator."""
 
@@ -42,12 +42,13 @@ class Repeating(Protocol):
 
 async def repeat_forgets(node: Repeating) -> None:
     """Runs until it is cancelled. `hive doctor` reports the forgets that it has to leave."""
-    committed = node.driver.followers.committed
+    passes = Passes(node.driver.followers.committed)  # only a commit can cut a forget off
     size = 0
     waiting: list[DeltaId] = []
+    deadline = SOON
     while True:
-        await trio.sleep(GATHER_S + PAUSE_S_PER_FORGET * len(waiting))
-        commit_count = committed.count
+        await passes.next(deadline)
+        deadline = SOON
         if node.facades.retention.clock_jump()[0] > 0:
             continue  # a forget dated in the future would block its log
         try:
@@ -57,8 +58,7 @@ async def repeat_forgets(node: Repeating) -> None:
         except HiveError as error:
             node.log.write("warning", "forget_not_repeated", reason=str(error), hint=error.hint)
             continue
-        if not waiting:
-            await committed.wait_after(commit_count)  # only a commit can cut a forget off
+        deadline = trio.current_time() + PAUSE_S_PER_FORGET * len(waiting) if waiting else math.inf
 
 
 async def repeat_forgets_now(node: Repeating) -> None:

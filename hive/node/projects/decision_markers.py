@@ -46,6 +46,8 @@ class DecisionMarkers:
         self._node = node
         self._publishing = trio.Lock()
         self._last_failure = ""
+        self.has_failed = False
+        """Whether the last `publish` left a marker due because its write was refused."""
 
     def applied_to(self, sharing: Sharing) -> Sharing:
         """The record after the markers that are later than its last decision."""
@@ -72,6 +74,7 @@ class DecisionMarkers:
     async def publish(self) -> None:
         """Writes the markers that are due. One that is refused, as while offline, stays due."""
         node = self._node
+        self.has_failed = False
         decided = [entry.sharing for entry in node.projects.current if entry.sharing.has_decision]
         if not (decided and is_whole_org(node.settings.namespace) and can_write_markers(node)):
             return
@@ -123,6 +126,7 @@ class DecisionMarkers:
             if str(error) != self._last_failure:
                 node.log.write("warning", "sharing_change_not_published", reason=str(error))
             self._last_failure = str(error)
+            self.has_failed = True
 
     def _marked(self, sharing: Sharing) -> Marked:
         """The markers that count."""

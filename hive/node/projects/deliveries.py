@@ -9,6 +9,7 @@ The state is saved as JSON. It is only reported, so losing it loses no memory.
 from __future__ import annotations
 
 import json
+import math
 from typing import Final, NamedTuple, Protocol
 
 import trio
@@ -16,6 +17,7 @@ import trio
 from hive.errors import HiveError
 from hive.memory.deltas.log import Head
 from hive.node.concurrency.committing import commit_in_order
+from hive.node.concurrency.passes import SOON, Passes
 from hive.node.config import NodeConfig
 from hive.node.projects.bindings import Binding
 from hive.node.projects.repositories import digest_of
@@ -32,9 +34,10 @@ from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import RecordId
 
 META: Final = "deliveries"
-POLL_S: Final = 2
 CONTACT_STEP_MS: Final = 300_000
 """While a contact lasts, its time is saved this often."""
+CONTACT_CHECK_S: Final = 30
+"""How often that is checked. A server relays the partners' statements without any commit."""
 TRANSIT_MS: Final = 30_000
 """For this long after a partner returns, old writes count as on their way."""
 NAMESPACE_COUNT_MAX: Final = 256
@@ -80,6 +83,8 @@ class Deliveries:
         self._saved = self._state
         self._reached_ms: dict[bytes, int] = {}
         """When each present contact began."""
+        self._due_s = math.inf
+        """When a refresh is needed even if nothing changes, on trio's clock."""
 
     def _load(self) -> _State:
         try:
@@ -91,9 +96,13 @@ class Deliveries:
             return _State({}, {}, {}, {}, {}, {})
 
     async def run(self) -> None:
+        """Refreshes after each change of the store, the projects or the contacts."""
+        passes = Passes(self._node.driver.changed)
+        deadline = SOON
         while True:
-            await trio.sleep(POLL_S)
+            await passes.next(deadline)
             await self.refresh()
+            deadline = self._due_s
 
     async def refresh(self) -> None:
         """Asks the partners that are in contact about unconfirmed writes."""
@@ -104,8 +113,21 @@ class Deliveries:
             if namespaces := list(filter(self._partners, chosen)):
                 async with self._lock:
                     await self._refresh(namespaces)
+                    self._due_s = self._next_refresh_s(namespaces)
+            else:
+                self._due_s = math.inf
         except HiveError as error:
             node.log.write("warning", "deliveries_not_updated", reason=str(error))
+            self._due_s = SOON
+
+    def _next_refresh_s(self, namespaces: list[str]) -> float:
+        """A partner confirms a write only when it is asked, and a lasting contact must be dated."""
+        if not self._reached_ms:
+            return math.inf
+        reachable = (name for name in namespaces if self._partners(name) & self._reached_ms.keys())
+        if any(self.waiting(name).write_count for name in reachable):
+            return SOON
+        return trio.current_time() + CONTACT_CHECK_S
 
     async def _refresh(self, namespaces: list[str]) -> None:
         node = self._node

@@ -47,7 +47,7 @@ class FormerCopies:
     def __init__(self, node: Relocating) -> None:
         self._node = node
         self._reviewed_row = 0
-        self._retry_at_s = 0.0
+        self.retry_at_s = 0.0
 
     def proofs(self) -> dict[bytes, Proof]:
         """The valid proofs, by former organisation."""
@@ -64,7 +64,7 @@ class FormerCopies:
         """Looks at the former copies if a forget or one of those copies has arrived."""
         node = self._node
         row = node.store.last_row()
-        if row == self._reviewed_row or trio.current_time() < self._retry_at_s:
+        if row == self._reviewed_row or trio.current_time() < self.retry_at_s:
             return
         if not ((proofs := self.proofs()) and can_write_markers(node)):
             return
@@ -73,7 +73,7 @@ class FormerCopies:
                 await self._forget_copies_of(proof)
         except HiveError as error:
             node.log.write("warning", "former_copy_not_forgotten", reason=str(error))
-            self._retry_at_s = trio.current_time() + _RETRY_S
+            self.retry_at_s = trio.current_time() + _RETRY_S
         else:
             self._reviewed_row = row
 

@@ -16,6 +16,7 @@ invalidation therefore reaches the shared copy of its memory without its reason.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Container, Iterable, Sequence
 from itertools import groupby
 from typing import Final
@@ -34,6 +35,7 @@ from hive.memory.sharing import Role, Sharing, finish_copying, has_paused, resum
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.pacing import paced_map
+from hive.node.concurrency.passes import SOON, Passes
 from hive.node.memories.admission import IMPLICIT, Naming
 from hive.node.presentation import views
 from hive.node.projects import planning
@@ -52,7 +54,6 @@ from hive.protocol.ports import Row
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import RecordId, digest
 
-POLL_S: Final = 2
 RETRY_MS: Final = 10_000
 PAGE_COUNT: Final = 64
 """The entries that are reviewed while updates and forgets wait."""
@@ -270,9 +271,35 @@ class Relocator:
 
     async def run(self) -> None:
         """Reviews changes until it is cancelled."""
+        passes = Passes(self._node.driver.changed)
         while True:
+            began_s = trio.current_time()
+            was_blocked = self._is_blocked()  # it may end during the review
             await self.try_catch_up()
-            await trio.sleep(POLL_S)
+            await passes.next(SOON if was_blocked else self._next_review_s(began_s))
+
+    def _is_blocked(self) -> bool:
+        """Whether work may wait for the first catch-up or for freshness, which no event ends."""
+        node = self._node
+        if node.facades.network.is_fresh() and not node.projects.is_catching_up():
+            return False
+        try:
+            return bool(node.projects.current)
+        except HiveError:  # a damaged table, which the review reports
+            return True
+
+    def _next_review_s(self, began_s: float) -> float:
+        """When a review is due even if nothing changes. The last one began at `began_s`."""
+        state = self._state
+        has_failed = self.failure is not None or self.decision_markers.has_failed
+        if has_failed or state.approved or self._is_blocked():
+            return SOON
+        retries_s = self.returns.retry_at_s, self.former_copies.retry_at_s
+        times_s = [at_s for at_s in retries_s if at_s > began_s]
+        if state.due_ms:
+            wait_ms = min(state.due_ms.values()) - clocks.now_ms()
+            times_s.append(trio.current_time() + wait_ms / 1_000)
+        return min(times_s, default=math.inf)
 
     async def try_catch_up(self) -> None:
         try:

@@ -54,7 +54,7 @@ class Returns:
         self._new_ids: dict[bytes, DeltaId] = {}
         self._followed_for: object = None
         self._published_for: object = None
-        self._retry_at_s = 0.0
+        self.retry_at_s = 0.0
         self._incomplete_at_row: int | None = None
         """The store's last row when a marker named a delta that had not arrived."""
 
@@ -129,7 +129,7 @@ class Returns:
             if (last := node.store.delta(head.delta))
             if self._joined_after_exit(node.own.org, last, exits_ms)
         ]
-        if (heads, shared) == self._published_for or trio.current_time() < self._retry_at_s:
+        if (heads, shared) == self._published_for or trio.current_time() < self.retry_at_s:
             return
         try:
             for head in heads:
@@ -139,7 +139,7 @@ class Returns:
             self._published_for = heads, shared
         except HiveError as error:
             node.log.write("warning", "return_not_published", reason=str(error))
-            self._retry_at_s = trio.current_time() + _RETRY_S
+            self.retry_at_s = trio.current_time() + _RETRY_S
         await self.follow()
 
     async def _unmarked(self, finder: CopyFinder, head: Head) -> list[DeltaId]:

@@ -9,13 +9,13 @@ import trio
 
 from hive.errors import ConfigError, NotPermitted, TransportError
 from hive.node import config
+from hive.node.concurrency.passes import INTERVAL_S
 from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentReply
 from hive.node.orgs.messages import TO_JOINER, JoinMessage
 from hive.node.orgs.server_joining import POLL
 from hive.node.projects.decision_markers import DecisionMarkers
 from hive.node.projects.deliveries import CONTACT_STEP_MS
-from hive.node.projects.relocator import POLL_S
 from hive.policy.actions import VOTE, WITHDRAW
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.consensus.relaying import may_relay
@@ -262,7 +262,7 @@ def test_a_team_survives_lost_disks_and_replaces_its_server(with_founder):
             await lost.restore(lost_disk=True)
             await bob.store(f"After the restore of {lost.org}")
             await ann.gets(f"After the restore of {lost.org}")
-            await world.advance(POLL_S)  # the forget of the copy then reaches the original
+            await world.advance(INTERVAL_S)  # the forget of the copy then reaches the original
             assert "From the start" not in await lost.texts()
 
         await ann.call("org_expel", name="hub", wait_s=1)

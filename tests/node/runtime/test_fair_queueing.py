@@ -52,7 +52,7 @@ def scene():
 
 
 def driver_of(scene, handle=None):
-    own = {"deadline": 2**62, "handle": handle}
+    own = {"deadline": 2**62, "handle": handle, "unstored_version": ()}
     peer = SimpleNamespace(**(vars(scene.peer) | own))
     store, log = scene.core.reader, Log(io.StringIO(), "error")
     return Driver(
