@@ -1,0 +1,138 @@
+"""No part is wired from outside after it is built.
+
+A callback that starts as a stand-in works without the code that should replace it, and a guard of
+that kind allows everything. So a part gets its callbacks and collaborators in its constructor. A
+listener that can only join later is appended to a list, and never replaces another.
+"""
+
+import ast
+
+import pytest
+
+from hive.api.service import Api
+from hive.node.node import running
+from tests.support.architecture.source_tree import Source, sources
+
+PARTS = ("hive/api", "hive/node", "hive/policy", "hive/protocol", "hive/server", "hive/trust")
+ASSEMBLY = ("hive/node/assembly/", "hive/protocol/assembly.py")
+CONTAINERS = ("node", "identity", "networking", "storage")
+"""What the assembly fills: `NodeParts` and its three groups of services."""
+EXEMPT = {
+    "hive/api/reach/evidence.py: gathering.takes_headers is set from outside": "a flag of one call",
+    "hive/api/read_gate.py: call.may_repeat is set from outside": "a flag of one call",
+    "hive/api/service.py: node.api_state is set from outside": "caches that the node never reads",
+    "hive/protocol/discovery/lookup.py: path.open_max is set from outside": "a number",
+}
+FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+
+
+def assignments(function):
+    """Each attribute that a function assigns, with the statement."""
+    for statement in ast.walk(function):
+        if isinstance(statement, ast.Assign | ast.AnnAssign) and statement.value:
+            targets = statement.targets if isinstance(statement, ast.Assign) else [statement.target]
+            for target in targets:
+                for item in target.elts if isinstance(target, ast.Tuple) else [target]:
+                    if isinstance(item, ast.Attribute):
+                        yield item, statement
+
+
+def is_own(attribute):
+    return isinstance(attribute.value, ast.Name) and attribute.value.id == "self"
+
+
+def is_callback_type(annotation):
+    return annotation is not None and ast.unparse(annotation).startswith("Callable[")
+
+
+def is_function(value):
+    is_partial = isinstance(value, ast.Call) and ast.unparse(value.func) == "partial"
+    return is_partial or isinstance(value, ast.Lambda)
+
+
+def faults_in(source, function):
+    is_constructor = function.name in ("__init__", "__post_init__")
+    is_assembly = source.name.startswith(ASSEMBLY)
+    parameters = (*function.args.args, *function.args.kwonlyargs)
+    callbacks = {item.arg for item in parameters if is_callback_type(item.annotation)}
+    for attribute, statement in assignments(function):
+        value = statement.value
+        is_given = isinstance(value, ast.Name) and value.id in callbacks
+        if not is_own(attribute):
+            is_filled = is_assembly and ast.unparse(attribute.value).split(".")[-1] in CONTAINERS
+            if (
+                is_given
+                or is_function(value)
+                or ((is_constructor or is_assembly) and not is_filled)
+            ):
+                yield attribute, "is set from outside"
+        elif not is_constructor:
+            if is_given:
+                yield attribute, "has a setter"
+        elif isinstance(value, ast.Lambda) or (
+            isinstance(value, ast.Constant)
+            and is_callback_type(getattr(statement, "annotation", None))
+        ):
+            yield attribute, "starts as a stand-in"
+
+
+def wiring_faults(product):
+    return {
+        f"{source.name}: {ast.unparse(attribute)} {fault}"
+        for source in product
+        if source.name.startswith(PARTS)
+        for function in source.nodes
+        if isinstance(function, FUNCTIONS)
+        for attribute, fault in faults_in(source, function)
+    }
+
+
+@pytest.mark.integration
+def test_no_part_is_wired_after_it_is_built():
+    faults = wiring_faults(sources(*PARTS))
+    assert faults - EXEMPT.keys() == set(), "pass these to the constructor"
+    assert EXEMPT.keys() - faults == set(), "remove these exemptions"
+
+
+@pytest.mark.parametrize(
+    ("function", "fault"),
+    [
+        ("def __init__(self): self.guard = lambda: True", "self.guard starts as a stand-in"),
+        (
+            "def __init__(self): self.guard: Callable[[], bool] | None = None",
+            "self.guard starts as a stand-in",
+        ),
+        ("def __init__(self, peer): peer.guard = self.check", "peer.guard is set from outside"),
+        ("def start(self): self.peer.guard = lambda: False", "self.peer.guard is set from outside"),
+        ("def start(node): node.guard = partial(check, node)", "node.guard is set from outside"),
+        ("def use(self, guard: Callable[[], bool]): self.guard = guard", "self.guard has a setter"),
+        ("def __init__(self, guard: Callable[[], bool]): self.guard = guard", None),
+        ("def __init__(self, peer): peer.listeners.append(self.changed)", None),
+        ("def finish(self, job): job.is_done = True", None),
+    ],
+)
+def test_the_scan_reports_each_way_to_wire_a_part_later(function, fault):
+    expected = {f"hive/node/part.py: {fault}"} if fault else set()
+    assert wiring_faults([Source("hive/node/part.py", function)]) == expected
+
+
+def test_the_assembly_only_fills_the_node():
+    text = "def build(node): node.storage.graph = Graph(); node.graph.erase = node.eraser.erase"
+    assert wiring_faults([Source("hive/node/assembly/storage.py", text)]) == {
+        "hive/node/assembly/storage.py: node.graph.erase is set from outside"
+    }
+
+
+@pytest.mark.integration
+def test_the_api_starts_no_task(in_world):
+    async def scenario(world):
+        machine = world.machines["acme-1"]
+        await machine.stop()
+        home = machine.home
+        with machine.command():
+            async with running(home, home.settings(), None, is_online=True) as node:
+                tasks = node.nursery.child_tasks
+                Api(node)
+                assert node.nursery.child_tasks == tasks
+
+    in_world(scenario, names=("acme-1",), is_governed=False)
