@@ -24,6 +24,7 @@ from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds, has_secr
 from hive.node.standbys.agents.tokens import SharedTokens, agent_of
 from hive.node.standbys.channel import Session
 from hive.node.standbys.kind import Row
+from hive.node.standbys.kinds.default_namespaces import DefaultNamespaces
 from hive.node.standbys.kinds.workloads import WorkloadRules
 from hive.node.standbys.messages import Rows
 from hive.node.standbys.replica import admit_all
@@ -39,7 +40,7 @@ async def has_state_to_move(node: Host) -> bool:
     for name in HISTORY_KINDS:
         kind = node.standbys.kinds[name]
         await kind.revision()
-        if any(kind.rows()):
+        if name != DefaultNamespaces.name and any(kind.rows()):  # a default needs its agent
             return True
     return False
 
