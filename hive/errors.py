@@ -41,9 +41,21 @@ class HiveError(Exception):
 
     def __init__(self, message: str, *, hint: str = "", is_retryable: bool | None = None) -> None:
         super().__init__(message)
-        self.hint = hint
+        self._hint = hint
+        self.__notes__ = [f"hint: {hint}"] if hint else []
         if is_retryable is not None:
             self.is_retryable = is_retryable
+
+    @property
+    def hint(self) -> str:
+        """What to do next. It is also one of the exception's notes, so a traceback shows it."""
+        return self._hint
+
+    @hint.setter
+    def hint(self, hint: str) -> None:
+        others = [note for note in self.__notes__ if note != f"hint: {self._hint}"]
+        self.__notes__ = [f"hint: {hint}", *others] if hint else others
+        self._hint = hint
 
 
 class LocalError(HiveError):

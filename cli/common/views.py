@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 def emit_made(session: Session, made: Made, *, has_peers: bool = False, **more: object) -> None:
     """Prints the summary of a new home and the next steps."""
     data = {
-        "home": str(made.path),
+        "home": str(session.home),
         "federation": made.federation,
         "node": made.name,
         "org": made.org,

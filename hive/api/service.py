@@ -84,8 +84,10 @@ _ENDING_ACCESS: Final = frozenset(
     }
 )
 """On a retired node these would succeed, while every other node still grants the access."""
-_COPYING: Final = ("backup", "repair")
+_WITHOUT_WRITING: Final = ("backup", "repair", "stop")
 """What a read-only home serves besides reads. `repair` is refused unless it is a dry run."""
+_WITHOUT_HOME: Final = ("backup", "stop")
+"""What a node still serves after its home was deleted or replaced."""
 _CREATING: Final = ("agent_issue", "agent_issue_many", "invite", "org_invite", "token_create")
 """What a draining node refuses besides agents' writes, because it would end with that node."""
 _AGENT_POSITION: Final = {
@@ -169,6 +171,10 @@ class Api:
                 await node.kinds.default_namespaces.record(rights, settings.namespace)
             except StoreError as error:  # reads go on, and the next call tries again
                 node.log.write("error", "default_namespace_not_stored", reason=str(error))
+
+    def require_home(self) -> None:
+        """Raises `StoreError` if the home was deleted or replaced. `call` does this itself."""
+        self.node.store.require_in_place()
 
     def as_agent(self, name: str) -> Caller:
         """For an operator who restricts itself to one agent; "" is the default agent."""
@@ -376,7 +382,9 @@ class Api:
         require_clear(found, arguments)
         if caller.token_hash or caller.rule or caller.task:
             await self._await_revocations()
-        if self.node.store.is_read_only and not (found.read_only or verb in _COPYING):
+        if verb not in _WITHOUT_HOME:
+            self.node.store.require_in_place()
+        if not (found.read_only or verb in _WITHOUT_WRITING or self.node.store.is_writable()):
             raise read_only.refusal()
         if verb == "signing_renew":
             caller = replace(caller, may_be_expired=True)

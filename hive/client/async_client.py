@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from concurrent.futures import Future
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self, Unpack, cast
@@ -12,18 +14,17 @@ import anyio
 
 from hive.api.calls import results
 from hive.client import shapes, watching
-from hive.client.client import PAGE_COUNT, Client, connect
-from hive.client.faults import closed, closed_early, forked, silent
+from hive.client.client import PAGE_COUNT
+from hive.client.faults import LATE_HINT, closed, closed_early, forked, silent
 from hive.client.graph import AsyncGraphMethods
-from hive.client.links import AsyncLink, require_signable
+from hive.client.links import AsyncLink, ProcessBound
+from hive.client.loops import Wakeup, current_loop, in_own_thread, until_done
 from hive.client.methods import AsyncMethods
-from hive.client.pool import SocketPool
 from hive.client.positions import Positions
-from hive.client.requests import Token, credentials_for, is_url
-from hive.errors import HiveError
+from hive.client.requests import Token
+from hive.client.target import Target
+from hive.errors import StateError
 from hive.graph.shapes import LinkView
-from hive.node.layout import control_socket
-from hive.paths import read_path
 
 if TYPE_CHECKING:
     from types import AsyncGeneratorType
@@ -31,35 +32,11 @@ if TYPE_CHECKING:
     from hive.custody.passphrase import Passphrase
 
 
-class _ThreadLink:
-    """Reaches an embedded node, which has its own event loop, through worker threads."""
+class AsyncClient(ProcessBound, AsyncMethods, AsyncGraphMethods):
+    """Takes the arguments of `connect`; use it in an `async with` block.
 
-    def __init__(self, client: Client) -> None:
-        self._client = client
-
-    async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
-        run = partial(self._client.call, verb, **arguments)
-        return await anyio.to_thread.run_sync(run, abandon_on_cancel=True)
-
-    async def aclose(self) -> None:
-        await anyio.to_thread.run_sync(self._client.close)
-
-
-async def _signing(link: AsyncLink, key: Path | str) -> AsyncLink:
-    from hive.client.signing.key_file import AgentKey
-    from hive.client.signing.links import AsyncSigningLink
-
-    try:
-        return AsyncSigningLink(link, AgentKey(key))
-    except HiveError:
-        await link.aclose()
-        raise
-
-
-class AsyncClient(AsyncMethods, AsyncGraphMethods):
-    """Takes the arguments of `connect`; use it in an `async with` block. Tasks may share it.
-
-    Cancelling a call leaves the client usable, but a cancelled write may still complete.
+    Tasks of any event loop and thread may share it. Cancelling a call leaves the client usable, but
+    a cancelled write may still complete.
     """
 
     def __init__(
@@ -74,84 +51,104 @@ class AsyncClient(AsyncMethods, AsyncGraphMethods):
         ca_file: Path | str | None = None,
         key: Path | str | None = None,
     ) -> None:
-        if key is not None:
-            require_signable(home)
-        self._key = key
-        self._home, self._patience_s, self._ca_file = home, patience_s, ca_file
-        self._token, self._credentials = token, credentials_for(home, token, agent)
-        self._connect = partial(
-            connect, home, passphrase, opens_store=opens_store, token=token, agent=agent
-        )
+        self._target = Target(home, passphrase, patience_s, opens_store, token, agent, ca_file, key)
+        self._patience_s = self._target.call_patience_s
+        self._opening: Future[AsyncLink] | None = None
         self._link: AsyncLink | None = None
-        self._opening = anyio.Lock()
-        self._watches: set[watching.AsyncPages] = set()
-        self._pauses: set[anyio.CancelScope] = set()
-        self._is_closed = self._is_embedded = False
-        self._process = os.getpid()
+        self._process: int | None = None
+        """Set by the first use, so that a server may create the client before it forks."""
+        self._is_closed = False
+        self._lock = threading.Lock()
+        """Guards `_opening`, `_link` and `_is_closed`. It is never held during an `await`."""
+        self._watches: dict[watching.AsyncPages, object] = {}
+        """The event loop of each watch."""
+        self._pauses: set[Wakeup] = set()
 
     async def __aenter__(self) -> Self:
-        await self._opened()
+        try:
+            await self._opened()
+        except BaseException:
+            self._abandon_opening()  # `__aexit__` will not run
+            raise
         return self
 
     async def __aexit__(self, *exception: object) -> None:
         await self.aclose()
 
     async def _opened(self) -> AsyncLink:
-        async with self._opening:
-            if self._is_closed:
-                raise closed()
-            if self._link is None:
-                link = await self._open()
-                self._is_embedded = isinstance(link, _ThreadLink)
-                self._link = link if self._key is None else await _signing(link, self._key)
-            return self._link
+        """Opens the link in a thread. If the caller is cancelled, the next call takes over."""
+        if self._is_inherited:
+            raise forked()
+        while True:
+            with self._lock:
+                if self._is_closed:
+                    raise closed()
+                if self._link is not None:
+                    return self._link
+                self._process = os.getpid()
+                opening = self._opening
+                if opening is None or (opening.done() and opening.exception()):
+                    opening = self._opening = in_own_thread(self._target.open_async)
+            await until_done(opening)
+            with self._lock:
+                if self._opening is opening and not self._is_closed:
+                    self._opening = None
+                    self._link = opening.result()
+            opening.result()  # every call that waited for it gets its error
 
-    async def _open(self) -> AsyncLink:
-        if isinstance(self._home, Mapping):
-            from hive.client.failover import AsyncFailoverLink, failover_options
-            from hive.client.http import AsyncHttpLink
+    def _abandon_opening(self) -> None:
+        if self._is_inherited:
+            return
+        with self._lock:
+            opening = self._opening
+            self._opening = None
+        if opening is not None:
+            opening.add_done_callback(_close_unused)
 
-            options = failover_options(self._home, self._patience_s, self._ca_file)
-            self._patience_s = None  # it applies to each node, so that a hung one is left
-            return AsyncFailoverLink([*map(AsyncHttpLink, options)], self._patience_s)
-        if is_url(self._home):
-            from hive.client.http import AsyncHttpLink, http_options
-
-            url, token = str(self._home), self._token
-            return AsyncHttpLink(http_options(url, token, self._patience_s, self._ca_file))
-        client = await anyio.to_thread.run_sync(self._connect)
-        if client.is_embedded:
-            return _ThreadLink(client)
-        client.close()
-        return SocketPool(control_socket(read_path(self._home)), self._credentials)
+    @property
+    def _is_inherited(self) -> bool:
+        return self._process not in (None, os.getpid())
 
     async def aclose(self) -> None:
-        """Closes the connections; an embedded node first saves its state."""
-        self._is_closed = True
-        for pause in self._pauses:
-            pause.cancel()
-        with anyio.CancelScope(shield=True):
-            async with self._opening:
-                if self._link is not None and os.getpid() == self._process:
-                    for pages in list(self._watches):
-                        await self._end_watch(pages)
-                    await self._link.aclose()
+        """Closes the connections. The last client of an embedded store saves and frees it."""
+        if self._is_inherited:
+            return
+        with self._lock:
+            self._is_closed = True
+            link = self._link
+            opening = self._opening
+        for pause in self._pauses.copy():
+            pause.set()
+        try:
+            with anyio.CancelScope(shield=True):
+                if opening is not None:
+                    await until_done(opening)
+                    link = None if opening.exception() else opening.result()
+                for pages in self._watches.copy():
+                    await self._end_watch(pages)
+                if link is not None:
+                    await link.aclose()
+        except BaseException:  # asyncio's own cancellation ignores the shield
+            self._abandon_opening()
+            if link is not None:
+                link.close()
+            raise
 
     @property
     def is_embedded(self) -> bool:
         """Whether this process holds the store itself."""
-        return self._is_embedded
+        return getattr(self._link, "holds_store", False)
 
     async def call(self, verb: str, **arguments: Any) -> dict[str, Any]:
         """Runs any operation by name, connecting first if needed; raises a `HiveError`."""
-        if os.getpid() != self._process:
-            raise forked()
-        link = self._link or await self._opened()
+        link = self._link
+        if link is None or os.getpid() != self._process:
+            link = await self._opened()
         if self._patience_s is None:
             return await link.call(verb, arguments)
         with anyio.move_on_after(self._patience_s):
             return await link.call(verb, arguments)
-        raise silent()
+        raise silent(LATE_HINT) if self.is_embedded else silent()
 
     async def remember_many(
         self, items: Sequence[Mapping[str, Any]], **options: Unpack[shapes.RememberManyOptions]
@@ -179,29 +176,38 @@ class AsyncClient(AsyncMethods, AsyncGraphMethods):
         first = await self.call("changes", **positions.first_call(arguments))
         links = watching.links_of(await self._opened())
         pages = watching.follow_async(arguments, first, links, self._pause)
-        self._watches.add(pages)
+        loop = self._watches[pages] = current_loop()
         try:
             async for page in pages:
                 for change in positions.new_changes(page):
                     yield change
+                self._require_watch_loop(loop)
         finally:
             await self._end_watch(pages)
         raise closed()
 
+    def _require_watch_loop(self, loop: object) -> None:
+        if self._is_inherited:
+            raise forked()
+        if current_loop() is not loop:
+            hint = "start a new watch with the `cursor` of the last change"
+            raise StateError("this watch began in another event loop", hint=hint)
+
     async def _end_watch(self, pages: watching.AsyncPages) -> None:
-        """Closes its stream. A watch that is being awaited fails when the link closes."""
-        self._watches.discard(pages)
-        if not cast("AsyncGeneratorType[Any, None]", pages).ag_running:
+        """Closes its stream. One that is being awaited, or in another loop, ends with the link."""
+        is_own = self._watches.pop(pages, None) is current_loop() and not self._is_inherited
+        if is_own and not cast("AsyncGeneratorType[Any, None]", pages).ag_running:
             with anyio.CancelScope(shield=True):
                 await pages.aclose()
 
     async def _pause(self, seconds: float) -> None:
-        with anyio.CancelScope() as scope:
-            self._pauses.add(scope)
-            try:
-                await anyio.sleep(0 if self._is_closed else seconds)
-            finally:
-                self._pauses.remove(scope)
+        pause = Wakeup()
+        self._pauses.add(pause)
+        try:
+            with anyio.move_on_after(0 if self._is_closed else seconds):
+                await pause.wait()
+        finally:
+            self._pauses.remove(pause)
         if self._is_closed:
             raise closed_early()
 
@@ -241,3 +247,8 @@ class AsyncClient(AsyncMethods, AsyncGraphMethods):
             if verb.startswith("_"):
                 raise AttributeError(verb)
             return partial(self.call, verb)
+
+
+def _close_unused(opening: Future[AsyncLink]) -> None:
+    if not opening.exception():
+        opening.result().close()

@@ -7,7 +7,6 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import partial
-from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, Unpack, cast
 
@@ -15,17 +14,12 @@ from hive.api.calls import results
 from hive.client import shapes, watching
 from hive.client.faults import forked
 from hive.client.graph import GraphMethods
-from hive.client.links import Link, require_signable
+from hive.client.links import Link, ProcessBound
 from hive.client.methods import Methods
 from hive.client.positions import Positions
-from hive.client.remote import Remote
-from hive.client.requests import Credentials, Token, credentials_for, is_url
-from hive.errors import ConfigError, TransportError
+from hive.client.requests import Token
+from hive.client.target import Target
 from hive.graph.shapes import LinkView
-from hive.node.layout import CONFIG_FILE, absent, control_socket
-from hive.node.starting import require_no_socket, wait_for_start
-from hive.paths import read_path
-from hive.system import exists
 
 if TYPE_CHECKING:
     from hive.custody.passphrase import Passphrase
@@ -33,7 +27,7 @@ if TYPE_CHECKING:
 PAGE_COUNT: Final = 256
 
 
-class Client(Methods, GraphMethods):
+class Client(ProcessBound, Methods, GraphMethods):
     """What `connect` returns; use it in a `with` block. Threads may share it."""
 
     def __init__(self, link: Link) -> None:
@@ -48,7 +42,7 @@ class Client(Methods, GraphMethods):
         self.close()
 
     def close(self) -> None:
-        """Closes the connection; an embedded node first saves its state."""
+        """Closes the connections. The last client of an embedded store saves and frees it."""
         if os.getpid() == self._process:  # a forked child must not close its parent's connection
             self._closed.set()
             self._link.close()
@@ -162,79 +156,12 @@ def connect(
     `key` is the key file of an agent that signs its own writes; see `hive agent keygen`.
 
     With `opens_store=False` a stopped node is a `TransportError`. Use it beside `hive up`, which
-    cannot start while a client holds the store. `patience_s` is the timeout of each call to a
-    running node; None waits as long as the node responds. A node that is starting is awaited for
-    `patience_s`, or else for two minutes.
+    cannot start while a client holds the store. The clients of one process share a store, which
+    closes with the last of them. `patience_s` is the timeout of each call; None waits as long as
+    the node responds. A node that is starting is awaited for `patience_s`, or else for two minutes.
 
     Raises `ConfigError` if there is no home, `StateError` if the store is in use or a passphrase
     is missing, `StoreError`, `TransportError`, and `OSError` if the home is inaccessible.
     """
-    if key is not None:
-        require_signable(home)
-    link = _link(home, passphrase, patience_s, opens_store, token, agent, ca_file)
-    if key is None:
-        return Client(link)
-    from hive.client.signing.links import SigningLink
-
-    return Client(SigningLink(link, key))
-
-
-def _link(
-    home: Path | str | Mapping[str, Token],
-    passphrase: Passphrase | None,
-    patience_s: float | None,
-    opens_store: bool,
-    token: Token | None,
-    agent: str | None,
-    ca_file: Path | str | None,
-) -> Link:
-    credentials = credentials_for(home, token, agent)
-    if isinstance(home, Mapping):
-        from hive.client.failover import FailoverLink, failover_options
-        from hive.client.http import HttpLink
-
-        return FailoverLink(
-            [*map(HttpLink, failover_options(home, patience_s, ca_file))], patience_s
-        )
-    if isinstance(home, list | tuple):
-        raise ConfigError("each node has its own tokens", hint="pass {URL: TOKEN, ...}, not a list")
-    if is_url(home):
-        from hive.client.http import HttpLink, http_options
-
-        return HttpLink(http_options(str(home), token, patience_s, ca_file))
-    folder = read_path(home)
-    if not exists(folder / CONFIG_FILE):
-        raise absent(folder / CONFIG_FILE)
-    if remote := _running_node(folder, patience_s, credentials):
-        return remote
-    # The client-only distribution has no embedded node.
-    if not opens_store or find_spec(".embedded", __package__) is None:
-        raise TransportError(f"no node is running in {home}", hint="start it with `hive up`")
-    from hive.client.embedded import Embedded
-    from hive.node.home import Home
-    from hive.store.lock import StoreInUse
-
-    try:
-        return Embedded(Home(folder), passphrase, credentials)
-    except StoreInUse:
-        if remote := _running_node(folder, patience_s, credentials):  # it has started meanwhile
-            return remote
-        raise
-
-
-def _running_node(home: Path, patience_s: float | None, credentials: Credentials) -> Remote | None:
-    """A connection to the home's node, after waiting for its start. None if it is stopped."""
-
-    def attempt() -> Remote | None:
-        try:
-            return Remote(control_socket(home), patience_s, credentials)
-        except ConnectionRefusedError, FileNotFoundError:  # a killed node leaves its socket
-            return None
-        except PermissionError as error:
-            require_no_socket(home, error)
-            return None
-
-    if remote := attempt():
-        return remote
-    wait_for_start(home, patience_s)
-    return attempt()
+    target = Target(home, passphrase, patience_s, opens_store, token, agent, ca_file, key)
+    return Client(target.open())

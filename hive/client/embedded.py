@@ -1,113 +1,113 @@
-"""A node in this process: opens the store itself, runs the whole peer, listens nowhere."""
+"""The synchronous link to a node in this process, which opens the store and listens nowhere."""
 
 from __future__ import annotations
 
-import atexit
-import contextlib
+import os
 import sys
-import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from queue import Empty, SimpleQueue
 from typing import Any
 
-import trio
-
-from hive.api.service import Api
-from hive.api.tasks import start_tasks
-from hive.client.faults import closed, closed_early
+from hive.client.faults import LATE_HINT, closed, silent
+from hive.client.links import require_real_threads
+from hive.client.owner import IS_NODE_THREAD, Call, Lease, Outcome, Owner, Reply, acquire
+from hive.client.remote import PATIENCE_S_MAX
 from hive.client.requests import AS_OPERATOR, Credentials, with_plain_times
 from hive.custody.passphrase import Passphrase
-from hive.errors import innermost
-from hive.memory.stored_text import plain
+from hive.errors import StateError
 from hive.node.config import NodeConfig
 from hive.node.home import Home
-from hive.node.node import running
-from hive.node.reporting.logs import Log
 
 
 class Embedded:
-    """Runs a node in a thread of its own until closed, at the latest when the program ends."""
+    """Holds a lease on the home's `Owner`, until it is closed or collected."""
 
     holds_store = True
+    _owner: Owner | None = None
 
     def __init__(
         self,
         home: Home,
         passphrase: Passphrase | None,
         credentials: Credentials = AS_OPERATOR,
+        patience_s: float | None = None,
         *,
         online: NodeConfig | None = None,
     ) -> None:
         """With `online` settings, the node also listens and connects to its peers."""
-        self._online = online
-        self._credentials = credentials
-        self._home = home
-        self._passphrase = passphrase
-        self._ready = threading.Event()
-        self._api: Api | None = None
-        self._token: trio.lowlevel.TrioToken | None = None
-        self._stop: trio.Event | None = None
-        self._failure: BaseException | None = None
-        # as a daemon: Python waits for other threads before it calls what is registered for its end
-        self._thread = threading.Thread(target=self._run, name="hive-embedded", daemon=True)
-        atexit.register(self.close)
-        self._thread.start()
-        try:
-            self._ready.wait()
-        except KeyboardInterrupt:
-            self._ready.wait()  # nobody will have this node to close it, and its thread would stay
-            self.close()
-            raise
-        if self._failure is not None:
-            self._finish()
+        if IS_NODE_THREAD.get():
+            raise _in_node_thread()
+        self._patience_s = patience_s and min(patience_s, PATIENCE_S_MAX)
+        self._process = os.getpid()
+        self._is_closed = False
+        self._lease = Lease(credentials)
+        self._owner = acquire(home, passphrase, self._lease, online)
 
-    def _run(self) -> None:
-        try:
-            trio.run(self._main)
-        except BaseException as error:  # noqa: BLE001 (raised where the node was made or is closed)
-            self._failure = error
-        finally:
-            self._ready.set()
-
-    async def _main(self) -> None:
-        settings = self._online or self._home.settings()
-        log = Log(sys.stderr, "error")
-        async with running(
-            self._home, settings, self._passphrase, is_online=self._online is not None, log=log
-        ) as node:
-            if self._online:
-                start_tasks(node)
-            self._api, self._stop = Api(node), trio.Event()
-            self._token = trio.lowlevel.current_trio_token()
-            self._ready.set()
-            await self._stop.wait()
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        if self._owner and not is_finalizing() and os.getpid() == self._process:
+            self._owner.release(self._lease)
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
-        """Runs a verb in the node's thread."""
-        assert self._token is not None
-        arguments = with_plain_times(arguments)
+        """Runs one operation."""
+        if IS_NODE_THREAD.get():
+            raise _in_node_thread()
+        outcomes: SimpleQueue[Outcome] = SimpleQueue()
+        call = self.begin(verb, arguments, outcomes.put)
         try:
-            return trio.from_thread.run(self._call, verb, arguments, trio_token=self._token)
-        except trio.RunFinishedError:
-            raise closed() from self._failure
-        except trio.Cancelled:  # of the node's own run, which nobody outside knows
-            raise closed_early() from None
+            outcome = outcomes.get(timeout=self._patience_s)
+        except Empty:
+            self.abandon(call)
+            raise silent(LATE_HINT) from None
+        except BaseException:
+            self.abandon(call)
+            raise
+        if not isinstance(outcome, BaseException):
+            return outcome
+        try:
+            raise outcome
+        finally:
+            del outcome  # a cycle through the traceback would delay the client's collection
 
-    async def _call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
-        assert self._api is not None
-        caller = self._api.identify(self._credentials.token, self._credentials.agent)
-        result: dict[str, Any] = plain(await self._api.call(verb, arguments, caller))
-        return result
+    def begin(self, verb: str, arguments: Mapping[str, Any], reply: Reply[Outcome]) -> Call:
+        """Starts an operation without waiting for it."""
+        require_real_threads()
+        owner = self._owner
+        if owner is None or self._is_closed:
+            raise closed()
+        call = Call(self._lease, verb, with_plain_times(arguments), reply)
+        owner.begin(call)
+        return call
+
+    def abandon(self, call: Call) -> None:
+        if owner := self._owner:
+            owner.abandon(call)
+
+    def release(self, reply: Reply[BaseException | None] | None = None) -> None:
+        """`close` without waiting for the reply."""
+        self._is_closed = True
+        if owner := self._owner:
+            owner.release(self._lease, reply)
+        elif reply:
+            reply(None)
 
     def close(self) -> None:
-        """Stops the node and waits until everything is on disk."""
-        if self._token is not None and self._stop is not None:
-            with contextlib.suppress(trio.RunFinishedError):
-                self._token.run_sync_soon(self._stop.set)
-        self._finish()
+        """The last client of a home waits until everything is on disk and the store is free."""
+        if IS_NODE_THREAD.get():
+            self.release()
+            return
+        failures: SimpleQueue[BaseException | None] = SimpleQueue()
+        self.release(failures.put)
+        self.finish_closing(failures.get())
 
-    def _finish(self) -> None:
-        """Waits for the thread; raises what ended it, if anything did."""
-        self._thread.join()
-        atexit.unregister(self.close)  # not before: somebody may interrupt the wait
-        if self._failure is not None:
-            raise innermost(self._failure)
+    def finish_closing(self, failure: BaseException | None) -> None:
+        """Takes the reply to `release`, and raises what ended the node, if anything did."""
+        self._owner = None
+        if failure is not None:
+            raise failure
+
+
+def _in_node_thread() -> StateError:
+    return StateError(
+        "a finaliser called hive in the embedded node's own thread",
+        hint="call hive from ordinary code or an exit handler, not from `__del__`",
+    )

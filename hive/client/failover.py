@@ -61,7 +61,7 @@ class _Rotation[L]:
         self._wait_s = min(MUST_SEE_TIMEOUT_S, patience_s / 2) if patience_s else MUST_SEE_TIMEOUT_S
         self._unseen: dict[L, dict[str, None]] = {link: {} for link in links}
         """For each node, the ids of the latest writes through the others, oldest first."""
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()  # a signal handler may make a call while it is held
 
     @property
     def direct(self) -> L:
@@ -142,7 +142,7 @@ class _Rotation[L]:
             for unseen in (each for other, each in self._unseen.items() if other is not link):
                 unseen.update(ids)
                 for id in list(islice(unseen, max(0, len(unseen) - ITEM_COUNT_MAX))):
-                    del unseen[id]
+                    unseen.pop(id, None)
         return result
 
     def _all_failed(self, errors: Mapping[L, HiveError]) -> HiveError:
@@ -215,6 +215,10 @@ class AsyncFailoverLink(_Rotation[AsyncHttpLink]):
                         await link.call("changes", barrier)
                 return self._acknowledged(link, verb, await link.call(verb, arguments))
         raise self._all_failed(errors)
+
+    def close(self) -> None:
+        for link in self._links:
+            link.close()
 
     async def aclose(self) -> None:
         """Closes the connections."""

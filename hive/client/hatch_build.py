@@ -17,7 +17,7 @@ from typing import Any, Final
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 PACKAGE: Final = "hive_client"
-LEFT_OUT: Final = ("embedded.py", "hatch_build.py", "signing")
+LEFT_OUT: Final = ("async_embedded.py", "embedded.py", "hatch_build.py", "owner.py", "signing")
 _IMPORT: Final = re.compile(r"^( *from )(hive[\w.]*)(?= import )", re.MULTILINE)
 
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-import socket
 import ssl
+import threading
 import time
+import traceback
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import aclosing, closing, contextmanager, suppress
 from functools import partial
@@ -17,12 +18,15 @@ import httpx2
 
 from hive.api.errors import from_plain
 from hive.authorities import accepting_private_authorities, client_context
+from hive.client.connections import CALL_COUNT_MAX, CONNECT_S
 from hive.client.event_stream import PageCollector, stream_path
-from hive.client.faults import closed
-from hive.client.remote import CONNECT_S, PATIENCE_S_MAX
+from hive.client.faults import closed, closed_early, is_from_signal_handler
+from hive.client.http_limits import Deadline, WaitingSockets
+from hive.client.loops import PerLoop
+from hive.client.remote import PATIENCE_S_MAX
 from hive.client.requests import Token, to_json
 from hive.client.watching import STREAM_SILENCE_S, AsyncPages, Pages, jitter
-from hive.errors import ConfigError, TransportError, Unauthenticated
+from hive.errors import ConfigError, StateError, TransportError, Unauthenticated
 
 READ_S: Final = 300
 RETRY_S_MAX: Final = 30
@@ -45,8 +49,9 @@ class NotSent(TransportError):
 class _Retries:
     """Decides whether to repeat a call. A node sends `Retry-After` only if it did not run it."""
 
-    def __init__(self, timeout: httpx2.Timeout) -> None:
+    def __init__(self, timeout: httpx2.Timeout, deadline: Deadline | None) -> None:
         self._left_s = min(RETRY_S_MAX, timeout.read or RETRY_S_MAX)
+        self._deadline = deadline
 
     def pause_s(self, response: httpx2.Response) -> float | None:
         """The pause before the next attempt; None if the response is final."""
@@ -58,25 +63,78 @@ class _Retries:
         except AttributeError, KeyError, TypeError, ValueError:
             return None  # another error, or a proxy's: the call may have run
         self._left_s -= pause_s
-        return pause_s if error.is_retryable and self._left_s > 0 else None
+        is_late = self._deadline is not None and self._deadline.left_s() <= pause_s
+        return pause_s if error.is_retryable and self._left_s > 0 and not is_late else None
 
 
-class HttpLink:
+class _Endpoint:
+    """What the sync and async links share."""
+
+    def __init__(self, options: Mapping[str, Any], patience_s: float | None = None) -> None:
+        """`patience_s` bounds a whole call. The timeouts in `options` bound each of its steps."""
+        self._options = options
+        self._patience_s = patience_s
+        self._is_closed = False
+        self._waiting = WaitingSockets()
+
+    @contextmanager
+    def _transport_errors(self) -> Iterator[None]:
+        if self._is_closed:
+            raise closed()
+        try:
+            yield
+        except httpx2.HTTPError as error:
+            explained = self._explained(error)
+            raise explained from explained.__cause__
+        except RuntimeError as error:
+            if _programs_own(error):
+                raise
+            if self._is_closed:  # meanwhile, by another thread
+                raise closed_early() from None
+            if not threading.main_thread().is_alive():  # asyncio resolves names in a thread pool
+                hint = "in an exit handler, use `connect` in place of `AsyncClient`"
+                raise StateError(f"the program is ending: {error}", hint=hint) from None
+            raise
+
+    def _explained(self, error: httpx2.HTTPError) -> BaseException:
+        if own := _programs_own(error):
+            return own
+        if self._is_closed:
+            return closed_early()
+        is_unsent = isinstance(error, httpx2.ConnectError | httpx2.ConnectTimeout)
+        return (NotSent if is_unsent else TransportError)(
+            f"the request to {self._options['base_url']} failed: "
+            f"{str(error) or type(error).__name__}",
+            hint="check that the node is running and serves HTTP at this address",
+        )
+
+    def close(self) -> None:
+        """Refuses later calls, and ends the streams and long polls of all threads."""
+        self._is_closed = True
+        self._waiting.shut_down()
+
+
+class HttpLink(_Endpoint):
     """The synchronous connection pool; threads may share it."""
 
-    def __init__(self, options: Mapping[str, Any]) -> None:
+    def __init__(self, options: Mapping[str, Any], patience_s: float | None = None) -> None:
+        super().__init__(options, patience_s)
         self._http = httpx2.Client(**options)
         self._watch_http = httpx2.Client(**{**options, **_WATCH_POOL})
-        self._streams: dict[PageCollector, socket.socket | None] = {}
-        """Each stream's socket, once its response has begun."""
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        http = self._watch_http if verb == "changes" and arguments.get("wait_s") else self._http
-        retries = _Retries(http.timeout)
+        is_long_poll = verb == "changes" and arguments.get("wait_s")
+        http = self._watch_http if is_long_poll else self._http
+        trace = self._waiting.trace if is_long_poll else None
+        deadline = None if self._patience_s is None else Deadline(self._patience_s, http.timeout)
+        retries = _Retries(http.timeout, deadline)
         while True:
-            with _transport_errors(http):
-                response = http.post(_path(verb), content=to_json(verb, arguments))
+            with self._transport_errors():
+                request = _call_request(http, verb, arguments, deadline, trace)
+                response = http.send(request, stream=deadline is not None)
+                if deadline is not None:
+                    deadline.read(response)
             if (pause_s := retries.pause_s(response)) is None:
                 return _result(response)
             time.sleep(pause_s)
@@ -85,7 +143,7 @@ class HttpLink:
         """Whether the node is ready; None if its probe gives no answer."""
         path = "/readyz?for=reads" if for_reads else "/readyz"
         try:
-            with _transport_errors(self._http):
+            with self._transport_errors():
                 response = self._http.get(path, auth=None, timeout=PROBE_S)
         except TransportError:
             return None
@@ -97,47 +155,45 @@ class HttpLink:
         return self._pages(path) if path else None
 
     def _pages(self, path: str) -> Pages:
-        pages = PageCollector()
-        self._streams[pages] = None
-        try:
-            with _transport_errors(self._watch_http):
-                request = _stream_request(self._watch_http, path)
-                response = self._watch_http.send(request, stream=True)
-                with closing(response):
-                    if not response.is_success:
-                        response.read()
-                        _result(response)
-                    if network := response.extensions.get("network_stream"):
-                        self._streams[pages] = network.get_extra_info("socket")
-                    events = httpx2.EventSource(response, max_event_size=None)
-                    yield from filter(None, map(pages.add, events))
-        finally:
-            del self._streams[pages]
+        with self._transport_errors():
+            request = _stream_request(self._watch_http, path, self._waiting.trace)
+            with closing(self._watch_http.send(request, stream=True)) as response:
+                if not response.is_success:
+                    response.read()
+                    _result(response)
+                events = httpx2.EventSource(response, max_event_size=None)
+                yield from filter(None, map(PageCollector().add, events))
 
     def close(self) -> None:
-        """Closes the connections. Only a shutdown wakes a thread that waits for a stream."""
-        for connection in filter(None, list(self._streams.values())):
-            with suppress(OSError):  # the node was first
-                # `SSLSocket.shutdown` would drop the TLS state that the other thread is using.
-                socket.socket.shutdown(connection, socket.SHUT_RDWR)
+        """Closes the connections."""
+        super().close()
         self._http.close()
         self._watch_http.close()
 
 
-class AsyncHttpLink:
-    """The connection pool for asyncio and trio."""
+class AsyncHttpLink(_Endpoint):
+    """A connection pool for each event loop, of asyncio or trio."""
 
-    def __init__(self, options: Mapping[str, Any]) -> None:
-        self._http = httpx2.AsyncClient(**options)
-        self._watch_http = httpx2.AsyncClient(**{**options, **_WATCH_POOL})
+    def __init__(self, options: Mapping[str, Any], patience_s: float | None = None) -> None:
+        super().__init__(options, patience_s)
+        close = httpx2.AsyncClient.aclose
+        self._pools = PerLoop(partial(httpx2.AsyncClient, **options), close)
+        self._watch_pools = PerLoop(
+            partial(httpx2.AsyncClient, **{**options, **_WATCH_POOL}), close
+        )
 
     async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        http = self._watch_http if verb == "changes" and arguments.get("wait_s") else self._http
-        retries = _Retries(http.timeout)
+        if self._is_closed:
+            raise closed()
+        is_long_poll = verb == "changes" and arguments.get("wait_s")
+        http = await (self._watch_pools if is_long_poll else self._pools).get()
+        trace = self._waiting.trace_async if is_long_poll else None
+        deadline = None if self._patience_s is None else Deadline(self._patience_s, http.timeout)
+        retries = _Retries(http.timeout, deadline)
         while True:
-            with _transport_errors(http):
-                response = await http.post(_path(verb), content=to_json(verb, arguments))
+            with self._transport_errors():
+                response = await http.send(_call_request(http, verb, arguments, deadline, trace))
             if (pause_s := retries.pause_s(response)) is None:
                 return _result(response)
             await anyio.sleep(pause_s)
@@ -146,8 +202,9 @@ class AsyncHttpLink:
         """Whether the node is ready; None if its probe gives no answer."""
         path = "/readyz?for=reads" if for_reads else "/readyz"
         try:
-            with _transport_errors(self._http):
-                response = await self._http.get(path, auth=None, timeout=PROBE_S)
+            with self._transport_errors():
+                http = await self._pools.get()
+                response = await http.get(path, auth=None, timeout=PROBE_S)
         except TransportError:
             return None
         return _READINESS.get(response.status_code)
@@ -159,9 +216,10 @@ class AsyncHttpLink:
 
     async def _pages(self, path: str) -> AsyncPages:
         pages = PageCollector()
-        with _transport_errors(self._watch_http):
-            request = _stream_request(self._watch_http, path)
-            async with aclosing(await self._watch_http.send(request, stream=True)) as response:
+        with self._transport_errors():
+            http = await self._watch_pools.get()
+            request = _stream_request(http, path, self._waiting.trace_async)
+            async with aclosing(await http.send(request, stream=True)) as response:
                 if not response.is_success:
                     await response.aread()
                     _result(response)
@@ -174,9 +232,10 @@ class AsyncHttpLink:
                     await _unwind(events)
 
     async def aclose(self) -> None:
-        """Closes the connections."""
-        await self._http.aclose()
-        await self._watch_http.aclose()
+        """Closes the connections. Idle ones of another event loop close with that loop."""
+        self.close()
+        await self._pools.aclose()
+        await self._watch_pools.aclose()
 
 
 def http_options(
@@ -204,7 +263,7 @@ def http_options(
         "headers": {**fixed, "Content-Type": "application/json", "Prefer": f"wait={READ_S}"},
         "auth": partial(_with_current_token, token) if callable(token) else None,
         "timeout": httpx2.Timeout(wait_s, connect=min(wait_s, CONNECT_S)),
-        "limits": httpx2.Limits(max_connections=32, keepalive_expiry=KEEP_ALIVE_S),
+        "limits": httpx2.Limits(max_connections=CALL_COUNT_MAX, keepalive_expiry=KEEP_ALIVE_S),
         "verify": verify
         or accepting_private_authorities(httpx2.create_ssl_context(trust_env=not is_local)),
         # A proxy from the environment would see the token of a plain HTTP request.
@@ -232,10 +291,28 @@ async def _unwind(events: AsyncIterator[httpx2.ServerSentEvent]) -> None:
             pass
 
 
-def _stream_request(http: httpx2.Client | httpx2.AsyncClient, path: str) -> httpx2.Request:
+def _call_request(
+    http: httpx2.Client | httpx2.AsyncClient,
+    verb: str,
+    arguments: Mapping[str, Any],
+    deadline: Deadline | None,
+    trace: object,
+) -> httpx2.Request:
+    request = http.build_request("POST", _path(verb), content=to_json(verb, arguments))
+    if deadline is not None:
+        request.extensions["timeout"] = deadline
+    if trace is not None:
+        request.extensions["trace"] = trace
+    return request
+
+
+def _stream_request(
+    http: httpx2.Client | httpx2.AsyncClient, path: str, trace: object
+) -> httpx2.Request:
     timeout = httpx2.Timeout(STREAM_SILENCE_S, connect=CONNECT_S)
     headers = {"Accept": "text/event-stream", "Accept-Encoding": "identity"}
-    return http.build_request("GET", path, headers=headers, timeout=timeout)
+    extensions = {"trace": trace}
+    return http.build_request("GET", path, headers=headers, timeout=timeout, extensions=extensions)
 
 
 def _path(verb: str) -> str:
@@ -244,18 +321,14 @@ def _path(verb: str) -> str:
     return f"/v1/{verb}"
 
 
-@contextmanager
-def _transport_errors(http: httpx2.Client | httpx2.AsyncClient) -> Iterator[None]:
-    if http.is_closed:
-        raise closed()
-    try:
-        yield
-    except httpx2.HTTPError as error:
-        is_unsent = isinstance(error, httpx2.ConnectError | httpx2.ConnectTimeout)
-        raise (NotSent if is_unsent else TransportError)(
-            f"the request to {http.base_url} failed: {str(error) or type(error).__name__}",
-            hint="check that the node is running and serves HTTP at this address",
-        ) from None
+def _programs_own(error: Exception) -> BaseException | None:
+    """The exception of the program's token function or signal handler, if that is the cause."""
+    frames = (frame for frame, _ in traceback.walk_tb(error.__traceback__))
+    if any(frame.f_code is _with_current_token.__code__ for frame in frames):
+        return error
+    wrapped = error.__cause__.args if error.__cause__ else ()  # httpcore's error has the socket's
+    causes = [cause for cause in (error, *wrapped) if isinstance(cause, BaseException)]
+    return next(filter(is_from_signal_handler, causes), None)
 
 
 def _result(response: httpx2.Response) -> dict[str, Any]:

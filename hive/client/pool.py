@@ -1,121 +1,116 @@
-"""Async connections to the control socket, for asyncio and trio.
-
-Requests have no ids, so each call has a connection to itself. A cancelled call closes its
-connection, because its response would otherwise be read by the next call.
-"""
+"""The asynchronous link to a running node's control socket, for asyncio and trio."""
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Mapping
-from contextlib import suppress
-from pathlib import Path
-from typing import Any, Final
+import socket
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any
 
 import anyio
-from anyio.abc import SocketAttribute, SocketStream
-from anyio.streams.buffered import BufferedByteReceiveStream
+from anyio.lowlevel import checkpoint_if_cancelled
 
 from hive.client import remote
-from hive.client.faults import closed, closed_early, lost, silent
+from hive.client.connections import (
+    CALL_COUNT_MAX,
+    CONNECT_PAUSE_S,
+    CONNECT_S,
+    Connection,
+    Connections,
+)
+from hive.client.faults import silent
+from hive.client.loops import Slots
 from hive.client.requests import Credentials, parse_response, request_line
 from hive.client.watching import STREAM_SILENCE_S, STREAM_VERB, AsyncPages
 
-CONNECTION_COUNT_MAX: Final = 32
-IDLE_COUNT_MAX: Final = 8
-
 
 class SocketPool:
-    """Up to `CONNECTION_COUNT_MAX` calls run at once; further ones wait."""
+    """Tasks of any event loop may share it. A call waits as long as the node lives."""
 
-    def __init__(self, path: Path, credentials: Credentials) -> None:
-        self._path = path
+    def __init__(self, connections: Connections, credentials: Credentials) -> None:
+        self._connections = connections
         self._credentials = credentials
-        self._slots = anyio.Semaphore(CONNECTION_COUNT_MAX, fast_acquire=True)
-        self._idle: list[SocketStream] = []
-        self._calls: set[anyio.CancelScope] = set()
-        self._streams: set[SocketStream] = set()
-        self._is_closed = False
+        self._slots = Slots(CALL_COUNT_MAX)
 
     async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        if self._is_closed:
-            raise closed()
         request = request_line(verb, arguments, self._credentials)
-        with anyio.CancelScope() as scope:
-            self._calls.add(scope)
-            try:
-                async with self._slots:
-                    return parse_response(await self._exchange(request))
-            except (OSError, anyio.BrokenResourceError, anyio.EndOfStream) as error:
-                raise lost(str(error) or "the node closed it") from None
-            finally:
-                self._calls.remove(scope)
-        raise closed_early()
+        await checkpoint_if_cancelled()
+        try:
+            async with self._slots:
+                line = await self._exchange(request)
+        except (OSError, EOFError) as error:
+            raise self._connections.explained(error) from error.__cause__
+        return parse_response(line)
 
     async def stream(self, arguments: Mapping[str, Any]) -> AsyncPages:
         """The pages of the change stream, on a connection of their own."""
-        if self._is_closed:
-            raise closed()
+        request = request_line(STREAM_VERB, arguments, self._credentials)
         try:
-            stream = await self._connection()
-            self._streams.add(stream)
+            connection = await self._connection()
             try:
-                await stream.send(request_line(STREAM_VERB, arguments, self._credentials))
-                lines = BufferedByteReceiveStream(stream)
-                while not self._is_closed:
-                    with anyio.fail_after(STREAM_SILENCE_S):
-                        line = await lines.receive_until(b"\n", sys.maxsize)
-                    yield parse_response(line)
+                await self._send(connection, request)
+                while True:
+                    with anyio.move_on_after(STREAM_SILENCE_S) as waiting:
+                        await anyio.wait_readable(connection.socket)
+                    if waiting.cancelled_caught:
+                        raise silent()
+                    for line in connection.receive():
+                        yield parse_response(line)
             finally:
-                self._streams.discard(stream)
-                await stream.aclose()
-        except (
-            OSError,
-            anyio.BrokenResourceError,
-            anyio.ClosedResourceError,
-            anyio.IncompleteRead,
-        ) as error:
-            raise lost(str(error) or "the stream ended") from None
+                self._connections.discard(connection)
+        except (OSError, EOFError) as error:
+            raise self._connections.explained(error) from error.__cause__
+
+    def close(self) -> None:
+        """Closes the connections and fails the calls in progress."""
+        self._connections.close()
 
     async def aclose(self) -> None:
-        """Closes every connection; calls in progress raise `TransportError`."""
-        self._is_closed = True
-        for scope in self._calls:
-            scope.cancel()
-        while self._streams:
-            await anyio.aclose_forcefully(self._streams.pop())
-        while self._idle:
-            await anyio.aclose_forcefully(self._idle.pop())
+        self.close()
 
     async def _exchange(self, request: bytes) -> bytes:
-        stream, line = await self._connection(), b""
+        connection = self._connections.take() or await self._connection()
+        lines: list[bytes] = []
         try:
-            with suppress(anyio.BrokenResourceError):  # a node that closed may have said why
-                await stream.send(request)
-            line = await self._line(stream)
+            await self._send(connection, request)
+            while not lines:
+                await self._wait(anyio.wait_readable, connection)
+                lines = connection.receive()
         finally:
-            if line and len(self._idle) < IDLE_COUNT_MAX and not self._is_closed:
-                self._idle.append(stream)
+            if len(lines) == 1:
+                self._connections.keep(connection)
             else:
-                await anyio.aclose_forcefully(stream)
-        return line
+                self._connections.discard(connection)
+        return lines[0]
 
-    async def _connection(self) -> SocketStream:
-        while self._idle:
-            stream = self._idle.pop()
-            if not remote.is_hung_up(stream.extra(SocketAttribute.raw_socket)):
-                return stream
-            await anyio.aclose_forcefully(stream)
-        return await anyio.connect_unix(self._path)
+    async def _connection(self) -> Connection:
+        with anyio.move_on_after(CONNECT_S):
+            while True:
+                if connection := self._connections.take():
+                    return connection
+                await anyio.sleep(CONNECT_PAUSE_S)
+        raise silent()
 
-    async def _line(self, stream: SocketStream) -> bytes:
-        chunks = [b""]
-        while not chunks[-1].endswith(b"\n"):
-            with anyio.move_on_after(remote.SILENCE_S) as waiting:
-                chunks.append(await stream.receive(remote.CHUNK_BYTES))
-            if waiting.cancelled_caught and not await anyio.to_thread.run_sync(
-                remote.responds, self._path, abandon_on_cancel=True
-            ):
+    async def _send(self, connection: Connection, request: bytes | memoryview) -> None:
+        while request := connection.send(request):
+            await self._wait(anyio.wait_writable, connection)
+
+    async def _wait(
+        self, until_ready: Callable[[socket.socket], Awaitable[None]], connection: Connection
+    ) -> None:
+        while True:
+            with anyio.move_on_after(remote.SILENCE_S):
+                return await until_ready(connection.socket)
+            if not await self._responds():
                 raise silent()
-        return b"".join(chunks)
+
+    async def _responds(self) -> bool:
+        """Like `remote.responds`."""
+        connection = await self._connection()
+        try:
+            connection.send(request_line("", {}, self._credentials))
+            with anyio.move_on_after(remote.SILENCE_S) as waiting:
+                await anyio.wait_readable(connection.socket)
+            return not waiting.cancelled_caught
+        finally:
+            self._connections.discard(connection)

@@ -43,7 +43,12 @@ from hive.node.index_files import INDEX_FOLDERS, remove_index
 from hive.node.inventory.files import files_that_are
 from hive.node.inventory.items import Move
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER
-from hive.store.lmdb.folder import remove_store, replace_store, replacement_path
+from hive.store.lmdb.folder import (
+    locked_for_replacing,
+    remove_store,
+    replace_store,
+    replacement_path,
+)
 from hive.store.lmdb.store import DATA_FILE, REWRITE_PREFIX, LmdbStore, find_beside_data
 
 KEPT_FOLDER: Final = "before-move"
@@ -163,15 +168,16 @@ def _archive(path: Path, kept: Path) -> None:
 def _move_store_in(new: Path, home: Home) -> None:
     """Replaces the old store on its own volume, and deletes `new`."""
     if (new / DATA_FILE).exists():
-        for stale in find_beside_data(home.store, REWRITE_PREFIX):
-            remove(stale)
-        with staging(replacement_path(home.store)) as copy:
-            copy.mkdir(mode=0o700)
-            duplicate(new / DATA_FILE, copy / DATA_FILE)
-            if not (copy / DATA_FILE).samefile(new / DATA_FILE):  # it would count as a clone
-                with LmdbStore(copy) as store:
-                    store.apply(home.marks(copy / DATA_FILE))
-            replace_store(copy, home.store, keeps_old=False)
+        with locked_for_replacing(home.store) as lock:
+            for stale in find_beside_data(home.store, REWRITE_PREFIX):
+                remove(stale)
+            with staging(replacement_path(home.store)) as copy:
+                copy.mkdir(mode=0o700)
+                duplicate(new / DATA_FILE, copy / DATA_FILE)
+                if not (copy / DATA_FILE).samefile(new / DATA_FILE):  # it would count as a clone
+                    with LmdbStore(copy) as store:
+                        store.apply(home.marks(copy / DATA_FILE))
+                replace_store(copy, home.store, lock, keeps_old=False)
     remove_store(new)
 
 

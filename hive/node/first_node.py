@@ -72,7 +72,8 @@ def initialise_member(
     custody: str = "",
 ) -> Made:
     """Makes a home whose node holds the organisation's issuer key; verifies everything first."""
-    path, founder, federation_file = map(read_path, (path, founder, federation_file))
+    path = read_path(path).absolute()
+    founder, federation_file = map(read_path, (founder, federation_file))
     require_agent_name(agent_name)
     place = NodePlace(region, zone, cell)
     require_place(place)

@@ -423,7 +423,7 @@ def initialise(
     place = NodePlace(region, zone, cell)
     require_place(place)
     settings = first_settings(name, agent_name, listen, advertise, bootstrap)
-    path = read_path(path)
+    path = read_path(path).absolute()
     require_ready(custody)
     with new_folder(path, passphrase) as keyring:
         pairs = {name: make_pair(keyring, name, custody) for name in (ROOT, ORG, ISSUER)}

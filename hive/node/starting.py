@@ -87,6 +87,8 @@ def _locked(home: Path, operation: int) -> Iterator[None]:
         fcntl.flock(descriptor, operation)
         yield
     finally:
+        with suppress(OSError):  # the file system cannot lock a folder
+            fcntl.flock(descriptor, fcntl.LOCK_UN)  # a child that was forked meanwhile has a copy
         os.close(descriptor)
 
 

@@ -20,6 +20,7 @@ import trio
 
 from hive.errors import ConfigError, StoreError
 from hive.store.errors import DiskFull, fault_of, has_no_room
+from hive.store.lock import PinnedPath
 
 Statement: TypeAlias = tuple[str, Iterable[Sequence[object]]]
 """SQL, and the parameters of each execution."""
@@ -63,6 +64,8 @@ class SqliteFile:
     def __init__(self, path: Path, schema: str, hint: str) -> None:
         self._path, self._schema, self._hint = path, schema, hint
         self.is_read_only = not os.access(path.parent, os.W_OK)
+        self._folder = PinnedPath(path.parent) if path.parent.is_dir() else None
+        """If the home is replaced, its path leads to another home's file."""
         self._connections: list[sqlite3.Connection] = []
         """Empty until first use; then the writer first and the reader last."""
         self._one_thread = trio.CapacityLimiter(1)
@@ -70,8 +73,9 @@ class SqliteFile:
         """The copy in memory, while the disk is too full to open the file."""
         self._write_failure: StoreError | None = None
         """Why a write failed, until a trial of `check_progress` succeeds."""
-        weakref.finalize(self, _close_all, self._connections)
-        weakref.finalize(self, _close_all, self._copies)
+        for connections in (self._connections, self._copies):
+            # At exit, a node may still use them. In a forked child, closing would write the file.
+            weakref.finalize(self, _close_all, connections).atexit = False
 
     def close(self) -> None:
         """Closes the connections. The next use opens the file again."""
@@ -140,6 +144,8 @@ class SqliteFile:
     def _open(self) -> list[sqlite3.Connection]:
         if self._connections:
             return self._connections
+        if self._folder:
+            self._folder.require_same_file()
         if self.is_read_only:
             self._connections.append(self._copy_in_memory())
             return self._connections

@@ -185,7 +185,7 @@ class Rebuilder:
                     self._complete_records(store, None, RESTORE_HINT)
                 for index in (home.recall, home.graph):
                     remove_index(index)
-                old = replace_store(fresh, home.store, keeps_old=not was_empty)
+                old = replace_store(fresh, home.store, lock, keeps_old=not was_empty)
             return Rebuilt(old, is_complete and not was_empty)
         except OSError as error:
             raise fault_of(error) from None

@@ -11,7 +11,7 @@ from hive.node.home import Home
 from hive.node.index_files import remove_index
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.backups.marks import RESTORED
-from hive.store.lmdb.folder import replace_store, replacement_path
+from hive.store.lmdb.folder import locked_for_replacing, replace_store, replacement_path
 from hive.store.lmdb.store import LmdbStore
 from hive.store.memory_store import MemoryStore
 from hive.trust.verdicts import Admitted
@@ -43,12 +43,12 @@ def reseed(home: Home, untrusted_records: Iterable[bytes]) -> None:
             verified.apply(writes[-1:])
     if not writes:
         raise StateError("the database has no records of this federation", hint=hint)
-    remove_index(home.recall)
-    remove_index(home.graph)
-    with staging(replacement_path(home.store)) as fresh:
+    with locked_for_replacing(home.store) as lock, staging(replacement_path(home.store)) as fresh:
+        remove_index(home.recall)
+        remove_index(home.graph)
         with LmdbStore(fresh) as store:
             store.apply([*writes, PutMeta(RESTORED, encode((0, 0)))])
-        replace_store(fresh, home.store, keeps_old=False)
+        replace_store(fresh, home.store, lock, keeps_old=False)
 
 
 def is_store_empty(home: Home) -> bool:

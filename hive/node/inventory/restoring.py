@@ -43,9 +43,13 @@ from hive.store.backups.backup import (
 )
 from hive.store.backups.marks import RESTORED
 from hive.store.errors import DiskFull, OutOfMemory, fault_of
-from hive.store.lmdb.folder import previous_stores, replace_store, replacement_path
+from hive.store.lmdb.folder import (
+    locked_for_replacing,
+    previous_stores,
+    replace_store,
+    replacement_path,
+)
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
-from hive.store.lock import StoreLock
 
 _STALE: Final = "store.restored*"
 """What a killed restore leaves in a home that has no store."""
@@ -174,12 +178,10 @@ def swap_in_staged(path: Path) -> Path | None:
     try:
         with ExitStack() as stack:
             stack.callback(files.remove, staged)
-            if home.store.is_dir():
-                lock = StoreLock(home.store)
-                stack.callback(lock.release, is_in_order=not lock.was_killed)
+            lock = stack.enter_context(locked_for_replacing(home.store))
             for index in files_that_are(path, Restore.REBUILT):  # they refer to the old rows
                 remove_index(index)
-            return replace_store(staged, home.store)
+            return replace_store(staged, home.store, lock)
     except OSError as error:
         raise fault_of(error) from None
 

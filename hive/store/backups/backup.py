@@ -143,6 +143,7 @@ def compact(
     is one atomic rename. Close the store afterwards: later writes would go to the old file.
     """
     data = store.directory / DATA_FILE
+    store.require_in_place()
     try:
         files.remove(Path(f"{store.directory}.compact"))  # a killed run may have left it
         with files.staging(beside_data(store.directory, f"{REWRITE_PREFIX}compact")) as partial:
@@ -156,6 +157,7 @@ def compact(
             with LmdbStore(partial, store.config) as copy:
                 copy.apply(settle(partial / DATA_FILE))
             before, after = data.stat().st_size, (partial / DATA_FILE).stat().st_size
+            store.require_in_place()
             files.replace(partial / DATA_FILE, data)
     except (lmdb.Error, OSError) as error:
         raise fault_of(error) from None

@@ -6,7 +6,8 @@ stays, and one rename replaces the data file: the home has a whole store at ever
 
 from __future__ import annotations
 
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -19,7 +20,7 @@ from hive.store.lmdb.store import (
     beside_data,
     find_beside_data,
 )
-from hive.store.lock import LOCK_FILE
+from hive.store.lock import LOCK_FILE, StoreLock, StoreMoved
 
 PREVIOUS_PREFIX: Final = "store.before-"
 
@@ -57,17 +58,35 @@ def previous_stores(store: Path) -> dict[int, Path]:
     return dict(sorted(found, reverse=True))
 
 
-def replace_store(new: Path, store: Path, *, keeps_old: bool = True) -> Path | None:
+@contextmanager
+def locked_for_replacing(store: Path) -> Iterator[StoreLock | None]:
+    """The lock for `replace_store`; None if the store has no folder. Raises `StoreInUse`."""
+    if not store.is_dir():
+        yield None
+        return
+    lock = StoreLock(store)
+    try:
+        yield lock
+    finally:
+        lock.release(is_in_order=not lock.was_killed)
+
+
+def replace_store(
+    new: Path, store: Path, lock: StoreLock | None, *, keeps_old: bool = True
+) -> Path | None:
     """Moves a closed store in. Returns where the old one is kept, if it had any data.
 
-    The old store stays on its volume, which may be the only encrypted one. The caller holds its
-    lock, and deletes what remains of `new`.
+    The old store stays on its volume, which may be the only encrypted one. The caller deletes
+    what remains of `new`. Raises `StoreMoved` unless `lock` is that of the store in the folder.
     """
     name = f"{PREVIOUS_PREFIX}{max(previous_stores(store), default=0) + 1}"
     if not store.is_dir():
         stray_file = store.rename(store.with_name(name)) if store.exists() else None
         files.replace(new, store)
         return stray_file
+    if lock is None:
+        raise StoreMoved(f"another program has created {store} meanwhile", hint="try again")
+    lock.path.require_same_file()
     data, old = store / DATA_FILE, beside_data(store, name)
     if not (keeps_old and system.exists(data) and data.stat().st_size):
         files.replace(new / DATA_FILE, data)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import fcntl
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from functools import cached_property
 from pathlib import Path
 
@@ -20,7 +20,7 @@ from hive.store.lmdb.integrity import require_sound_file
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.record_index import is_caught_up
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig, open_environment
-from hive.store.lock import LOCK_FILE, OTHERS_HINT, StoreInUse
+from hive.store.lock import LOCK_FILE, OTHERS_HINT, LockFile, PinnedPath, StoreInUse
 from hive.store.memory_store import Done, MemoryStore
 from hive.wire.ids import RecordId
 
@@ -70,8 +70,15 @@ class ReadOnlyStore(ReadOnlyReader, LmdbStore):
             require_sound_file(directory / DATA_FILE, was_killed=False)
             env, tables = open_environment(directory, self.config, is_readonly=True)
             stack.callback(env.close)
+            self._data_path = PinnedPath(directory / DATA_FILE)
             LmdbReader.__init__(self, env, tables, self.config.map_bytes_max)
             self._opened = stack.pop_all()
+
+    def require_in_place(self) -> None:
+        self._data_path.require_same_file()
+
+    def is_writable(self) -> bool:
+        return False
 
     def apply(self, writes: Sequence[Write]) -> None:
         if not all(isinstance(write, PutMeta | PutRecord) for write in writes):
@@ -110,9 +117,8 @@ class ReadOnlyStore(ReadOnlyReader, LmdbStore):
 
 def _share_lock(directory: Path, stack: ExitStack) -> None:
     try:
-        fcntl.flock(
-            stack.enter_context((directory / LOCK_FILE).open("rb")), fcntl.LOCK_SH | fcntl.LOCK_NB
-        )
+        file = stack.enter_context(closing(LockFile(directory, os.O_RDONLY)))
+        fcntl.flock(file.descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except FileNotFoundError:
         return  # a restored backup that no process has opened
     except BlockingIOError:

@@ -39,7 +39,7 @@ from hive.store.lmdb.reindex import Reindex, looks_consistent
 from hive.store.lmdb.schema import TABLE_COUNT_MAX, Tables, open_tables
 from hive.store.lmdb.transaction import CHAINS_KEPT, Heads, WriteTransaction
 from hive.store.lmdb.writer import Writer
-from hive.store.lock import StoreLock
+from hive.store.lock import PinnedPath, StoreLock, StoreMoved
 from hive.store.memory_store import Done
 
 NEEDS_FULL_FLUSH: Final = sys.platform == "darwin"
@@ -138,6 +138,7 @@ class LmdbStore(LmdbReader):
             _remove_abandoned_rewrites(directory)
             env, tables = open_environment(directory, self.config)
             mark_directory(directory)
+            self._data_path = PinnedPath(directory / DATA_FILE)
         except BaseException:
             # Keep the unclean-shutdown mark, so that the next open runs the same checks.
             self._lock.release(is_in_order=not self._lock.was_killed)
@@ -145,6 +146,8 @@ class LmdbStore(LmdbReader):
         super().__init__(env, tables, self.config.map_bytes_max)
         with suppress(lmdb.Error), env.begin() as txn:  # a damaged store must open for its repair
             self._digests = DigestCache(saved_digests.load(txn, tables))
+        self._is_access_unknown = not os.access(directory / DATA_FILE, os.W_OK)
+        """The file is writable, but `access` ignores capabilities and the effective user."""
         self._has_disk_failed = False
         self.commit_lock = threading.Lock()
         self.journal: Journal | None = None
@@ -184,6 +187,22 @@ class LmdbStore(LmdbReader):
     def apply(self, writes: Sequence[Write]) -> None:
         """Writes and waits for the disk; raises `StoreFull`, `StoreError` or `StateError`."""
         self._writer.apply(writes)
+
+    def require_in_place(self) -> None:
+        """Raises a `StoreError` if the store's path now leads to other files, or to none.
+
+        Call it before writing anything by a path in the home, which may now be another home's.
+        """
+        self._lock.path.require_same_file()
+        try:
+            self._data_path.require_same_file()
+        except StoreMoved:
+            with self.commit_lock:  # waits for a `replace_file` that is in progress
+                self._data_path.require_same_file()
+
+    def is_writable(self) -> bool:
+        """False also if the permissions changed after the opening, which open files ignore."""
+        return os.access(self._data_path.text, os.W_OK) or self._is_access_unknown
 
     def volume_space(self) -> VolumeSpace:
         """The store's volume counts as unlimited if the file system does not report its space."""
@@ -239,7 +258,12 @@ class LmdbStore(LmdbReader):
                 raise fault_of(error, directory) from None
 
     def replace_file(self, folder: Path, file: OpenFile) -> None:
-        """Switches to the synced, open copy in `folder`. Needs `commit_lock`; raises `OSError`."""
+        """Switches to the synced, open copy in `folder`. Needs `commit_lock`.
+
+        Raises `OSError`, or `StoreMoved` in place of replacing another store's file.
+        """
+        self._lock.path.require_same_file()
+        self._data_path.require_same_file()
         directory = os.open(folder.parent, os.O_RDONLY)
         try:
             files.replace(folder / DATA_FILE, self.directory / DATA_FILE, syncs_directory=False)
@@ -247,6 +271,7 @@ class LmdbStore(LmdbReader):
             self._file, self.journal = file, None
             had_failed = self._has_disk_failed
             self._has_disk_failed = True  # no writes unless the rename is durable
+            self._data_path = PinnedPath(self.directory / DATA_FILE)
             system.fsync(directory)
             self._has_disk_failed = had_failed
             if folder.parent.samefile(self.directory):  # not the other volume of a linked data file

@@ -8,7 +8,7 @@ import pytest
 from hive.moving.switch import Switch
 from hive.node.home import Home, initialise
 from hive.node.identity.reseed import is_store_empty
-from hive.store.lmdb.folder import replace_store
+from hive.store.lmdb.folder import locked_for_replacing, replace_store
 from tests.store.lmdb.helpers import with_spare_pages
 from tests.support.cli.shell import Laptop
 
@@ -138,7 +138,8 @@ def test_a_rebuilt_store_moves_in_beside_a_backup(laptop):
     rebuilt = home.store.rename(home.path / "store.restored")
     assert is_store_empty(home)
     backup = add_backup(home.store)
-    assert replace_store(rebuilt, home.store, keeps_old=False) is None
+    with locked_for_replacing(home.store) as lock:
+        assert replace_store(rebuilt, home.store, lock, keeps_old=False) is None
     shutil.rmtree(rebuilt)
     assert backup.exists()
     assert not is_store_empty(home)

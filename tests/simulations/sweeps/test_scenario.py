@@ -31,7 +31,7 @@ def test_writes_follow_the_rate_the_share_and_the_authors():
 
 
 def test_whole_nodes_name_what_they_cannot_model():
-    with pytest.raises(ConfigError, match=r"cannot model users\.write_rate, protocol\.fanout$"):
+    with pytest.raises(ConfigError, match=r"(?m)cannot model users\.write_rate, protocol\.fanout$"):
         with_settings(load("life-cycle"), {"fanout": "3", "write_rate": "1"})
 
 

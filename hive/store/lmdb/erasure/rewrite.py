@@ -116,6 +116,7 @@ def rewrite(
     """
     data = store.directory / DATA_FILE
     try:
+        store.require_in_place()
         _require_space(store)
         with ExitStack() as cleanup:
             start = beside_data(store.directory, REWRITE_PREFIX)
@@ -124,6 +125,7 @@ def rewrite(
             journal = Journal()
             cleanup.callback(journal.close)
             progress = _copy(store, journal, folder, checkpoint, packs_all)
+            store.require_in_place()
             copied()
             new = OpenFile(*open_environment(folder, store.config))
             cleanup.callback(lambda: store.tables is new.tables or new.env.close())
