@@ -65,7 +65,7 @@ def check(session: Session, file: Path, namespace: str, as_owner: bool) -> None:
     if not as_owner:
         warn_ignored("without --as-owner", "--home", "--passphrase-fd")
     with _reading(file, namespace) as source:
-        found = document.check(source)
+        found = document.check_new(source)
         dead_rules.require_none(found)
         if as_owner:
             session.call("policy_diff", source=source)
@@ -93,7 +93,7 @@ def test(session: Session, file: Path, namespace: str) -> None:
             for each in results
         ]
         session.emit({"tests": results}, table(rows) or "The policy has no [[tests]].")
-        found = document.check(source)
+        found = document.check_new(source)
         dead_rules.require_none(found)
     for warning in dead_rules.untested(found):
         warn(_renumbered(warning, file, source))

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 import re
-import tomllib
 import unicodedata
 from collections.abc import Callable, Mapping
 from difflib import get_close_matches
 from functools import lru_cache
 from typing import Any, Final, TypeAlias
+
+import tomli
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
@@ -35,13 +36,14 @@ from hive.policy.model import (
     Request,
     line_of,
 )
+from hive.policy.toml_version import require_toml_1_0
 from hive.trust.capability import covers_namespace
 from hive.wire.version import AGGREGATES, EXTENSIONS, RECOVERY
 
 NAME_COUNT_MAX: Final = 16
 TEST_COUNT_MAX: Final = 64
 _DOT_COUNT_MAX: Final = 128
-"""Per line: `tomllib` takes quadratic time and memory for a dotted key."""
+"""Per line: `tomli` takes quadratic time and memory for a dotted key."""
 _INVISIBLE: Final = re.compile(
     r"[\0-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]"
 )
@@ -285,7 +287,7 @@ def _require_plain(source: str) -> None:
 def _toml(source: str) -> dict[str, Any]:
     hint = "a policy is a TOML file: see docs/compliance/policies.md"
     try:
-        return tomllib.loads(source)
+        return tomli.loads(source)  # not `tomllib`, whose version of TOML is the interpreter's
     except RecursionError:
         raise PolicyError("values are nested too deeply", hint=hint) from None
     except ValueError as error:
@@ -341,6 +343,13 @@ def check(source: str) -> Policy:
                 test.line,
                 hint=decision.reason or "nothing forbids the request: fix the policy or the test",
             )
+    return policy
+
+
+def check_new(source: str) -> Policy:
+    """`check` for a policy that is not in the governance log yet. It must also be TOML 1.0."""
+    policy = check(source)
+    require_toml_1_0(source)
     return policy
 
 

@@ -128,7 +128,8 @@ class PolicyApplication(Application):
         described = tuple(binding(each, name) for each in chains if each and each.kind == "org")
         if described != proposal.orgs or len(listed) != len(chains):
             return "a listed organisation does not match a valid record"
-        policy = document.check(proposal.source)
+        # A follower must accept what an older leader has already put in the log.
+        policy = (document.check_new if check.is_leader else document.check)(proposal.source)
         if policy.namespace != name:
             return "the proposal and its policy name different namespaces"
         if policy.protocol > self._approvals.table.protocol:

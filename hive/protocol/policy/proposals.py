@@ -65,7 +65,8 @@ def policy_proposal(core: Core, source: str, now: Now) -> Proposal:
     """This node's proposal of a policy file; raises `PolicyError`."""
     from hive.policy import document
 
-    at_ms, policy = now.wall_us // MILLISECOND_US, document.check(document.normalise(source))
+    at_ms = now.wall_us // MILLISECOND_US
+    policy = document.check_new(document.normalise(source))
     orgs = live_orgs(core.trust, at_ms)
     require_authority(policy, core.own.org, orgs)
     bound = sorted(
