@@ -18,6 +18,8 @@ ASSEMBLY = ("hive/node/assembly/", "hive/protocol/assembly.py")
 CONTAINERS = ("node", "identity", "networking", "storage")
 """What the assembly fills: `NodeParts` and its three groups of services."""
 EXEMPT = {
+    "hive/node/concurrency/sqlite_file.py: weakref.finalize(self, _close_all, connections).atexit"
+    " is set from outside": "an option of the standard library",
     "hive/api/reach/evidence.py: gathering.takes_headers is set from outside": "a flag of one call",
     "hive/api/read_gate.py: call.may_repeat is set from outside": "a flag of one call",
     "hive/api/service.py: node.api_state is set from outside": "caches that the node never reads",
