@@ -5,6 +5,7 @@ from __future__ import annotations
 import glob
 import os
 import sys
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -21,25 +22,26 @@ def file_label(path: str | Path) -> str:
     return "stdout" if str(path) == "-" else str(path)
 
 
-def write_once(path: Path, content: bytes, mode: int = 0o600) -> bool:
+def write_once(path: Path, content: bytes | Iterable[bytes], mode: int = 0o600) -> bool:
     """Writes a new file atomically. Returns False if it already has this content.
 
     Raises `StateError` if it has other content, and `StoreError` if it cannot be written.
     """
+    parts = [content] if isinstance(content, bytes) else content
     if str(path) == "-":
-        sys.stdout.buffer.write(content)
+        sys.stdout.buffer.writelines(parts)
         sys.stdout.buffer.flush()
         return True
     try:
         if path.exists():
-            if path.read_bytes() == content:
+            if _has_content(path, parts):
                 return False
             raise StateError(
                 f"{path} already exists with different content",
                 hint="choose another file or move this one; existing files are never overwritten",
             )
         partial = path.with_name(f".{path.name}.partial")
-        replace_file(path, content, temporary=partial, mode=mode, overwrites=False)
+        replace_file(path, parts, temporary=partial, mode=mode, overwrites=False)
     except FileExistsError:
         raise StateError(
             f"{path} was just created by another process", hint="check the file before trying again"
@@ -51,6 +53,11 @@ def write_once(path: Path, content: bytes, mode: int = 0o600) -> bool:
             "permissions",
         ) from None
     return True
+
+
+def _has_content(path: Path, parts: Iterable[bytes]) -> bool:
+    with path.open("rb") as file:
+        return all(file.read(len(part)) == part for part in parts) and not file.read(1)
 
 
 def replace_user_file(path: Path, content: bytes) -> None:

@@ -6,7 +6,7 @@ import json
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import click
 
@@ -20,11 +20,14 @@ from ..common.output import counted, quoted, table
 from ..common.session import Session
 from .kg_import import import_
 from .kg_match import match
-from .kg_options import as_of_option, graph_prefix_option, paging_options
-from .kg_output import continuation, link_table, pages, via_note
+from .kg_options import as_of_option, graph_prefix_option, paging_options, signer_options
+from .kg_output import continuation, link_table, pages, pages_from, via_note
 from .kg_summary import overview_tables, summary_notes
 from .options import acting_agent, combined, given
 from .reach import check_reach, reach_options, say_reach
+
+if TYPE_CHECKING:
+    from hive.client.client import Client
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -217,6 +220,7 @@ def _suggest(session: Session, found: Mapping[str, Any], arguments: Mapping[str,
     _direction("out"),
     _invalidated,
     _filters,
+    signer_options,
     _follow,
     reach_options,
     paging_options(100),
@@ -237,7 +241,7 @@ def query(session: Session, **arguments: Any) -> None:
 
 @command("timeline", example="hive kg timeline Alice")
 @click.argument("entity")
-@combined(_direction("both"), _filters, _follow, reach_options, paging_options(100))
+@combined(_direction("both"), _filters, signer_options, _follow, reach_options, paging_options(100))
 def timeline(session: Session, **arguments: Any) -> None:
     """List an entity's links in the order in which they became true, invalidated ones included."""
     _ask(session, "kg_timeline", "links", arguments, link_table)
@@ -246,7 +250,15 @@ def timeline(session: Session, **arguments: Any) -> None:
 @command("paths", example="hive kg paths Alice Rotterdam")
 @click.argument("source")
 @click.argument("target")
-@combined(_depth(5), _direction("both"), _filters, _follow, reach_options, paging_options(10))
+@combined(
+    _depth(5),
+    _direction("both"),
+    _filters,
+    signer_options,
+    _follow,
+    reach_options,
+    paging_options(10),
+)
 def paths(session: Session, **arguments: Any) -> None:
     """Find the paths between two entities or memories, shortest first."""
     _ask(session, "find_paths", "paths", arguments, _path_tables)
@@ -288,21 +300,31 @@ def export(session: Session, output: Path, format: str | None, **arguments: Any)
     operation = "kg_query" if "entity" in arguments else "kg_links"
     summary: dict[str, Any] = {"file": str(output), "count": 0}
 
-    def links() -> Iterator[Mapping[str, Any]]:
-        for page in pages(session, operation, "links", count=sys.maxsize, **arguments):
+    def links(client: Client) -> Iterator[Mapping[str, Any]]:
+        placements = Placements(client)
+        for page in pages_from(session, client, operation, "links", sys.maxsize, arguments):
             if page["truncated"] and not page["cursor"]:
                 raise StateError(_WORK_LIMIT, hint=f"export the whole graph, or {_NARROW}")
             summary.update(count=summary["count"] + len(page["links"]), digest=page["digest"])
-            yield from page["links"]
+            if "beyond_depth" in page:
+                summary["beyond_depth"] = page["beyond_depth"]
+            yield from ({**link, **placements.of(link)} for link in page["links"])
 
     is_jsonl = format == "jsonl" if format else output.suffix.lower() in _JSONL
-    found = list(links())
     with session.client() as client:
-        placements = Placements(client)
-        placed = [{**link, **placements.of(link)} for link in found]
-    lines = map(json.dumps, placed) if is_jsonl else graphml_lines(placed)
-    write_once(output, b"".join(f"{line}\n".encode() for line in lines))
+        lines = map(json.dumps, links(client)) if is_jsonl else graphml_lines(links(client))
+        write_once(output, (f"{line}\n".encode() for line in lines))
     session.emit(summary, f"Exported {counted(summary['count'], 'link')} to {file_label(output)}.")
+    if not session.is_json:
+        _say_beyond_depth(session, summary, arguments)
+
+
+def _say_beyond_depth(
+    session: Session, answer: Mapping[str, Any], arguments: Mapping[str, Any]
+) -> None:
+    if answer.get("beyond_depth") is not False and "beyond_depth" in answer:
+        verb = "go" if answer["beyond_depth"] else "may go"
+        session.say(f"Links {verb} on beyond --depth {arguments['depth']}.")
 
 
 def _check_invalidated(arguments: Mapping[str, Any]) -> None:
@@ -352,6 +374,7 @@ def _ask(
         session.say_nothing_found(
             f"No {key} found.{_INCOMING if is_outgoing and not is_overview else ''}"
         )
+    _say_beyond_depth(session, answer, arguments)
     for note in summary_notes(answer):
         session.say(note)
     _suggest(session, answer, arguments)

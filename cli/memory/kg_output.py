@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from ..common.output import quoted, table, whose
 from ..common.session import Session
 from .options import marks
+
+if TYPE_CHECKING:
+    from hive.client.client import Client
 
 _PAGE_COUNTS: Final = {"links": 1_000, "rows": 1_000, "paths": 100, "contradictions": 100}
 
@@ -16,13 +19,24 @@ def pages(
     session: Session, operation: str, key: str, count: int, **arguments: Any
 ) -> Iterator[dict[str, Any]]:
     with session.client() as client:
-        while count > 0:
-            page = client.call(operation, count=min(count, _PAGE_COUNTS[key]), **arguments)
-            session.warn(page)
-            yield page
-            count = count - len(page[key]) if page["cursor"] else 0
-            # Reuse the times that the node resolved, so that `now` is the same on every page.
-            arguments |= {name: page[name] for name in ("cursor", "as_of", "valid_at")}
+        yield from pages_from(session, client, operation, key, count, arguments)
+
+
+def pages_from(
+    session: Session,
+    client: Client,
+    operation: str,
+    key: str,
+    count: int,
+    arguments: dict[str, Any],
+) -> Iterator[dict[str, Any]]:
+    while count > 0:
+        page = client.call(operation, count=min(count, _PAGE_COUNTS[key]), **arguments)
+        session.warn(page)
+        yield page
+        count = count - len(page[key]) if page["cursor"] else 0
+        # Reuse the times that the node resolved, so that `now` is the same on every page.
+        arguments |= {name: page[name] for name in ("cursor", "as_of", "valid_at")}
 
 
 def continuation(answer: Mapping[str, Any], arguments: Mapping[str, Any]) -> str:

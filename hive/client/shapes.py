@@ -253,6 +253,8 @@ class FindPathsOptions(Place, Reaching, arguments.ReadOptions, total=False):
     count: int
     cursor: str | None
     follow: bool
+    org: str | None
+    author: str | None
 
 
 class PathView(TypedDict):
@@ -270,6 +272,7 @@ class Paths(results.Warned):
     reach: NotRequired[results.ReachReport]
     suggestions: NotRequired[list[Suggestion]]
     evidence_incomplete: NotRequired[str]
+    beyond_depth: NotRequired[bool | None]
     paths: list[PathView]
     other_relations: NotRequired[list[graph.RelationCount]]
 
@@ -627,6 +630,8 @@ class KgQueryOptions(Place, Reaching, arguments.ReadOptions, total=False):
     cursor: str | None
     follow: bool
     disagreements: bool
+    org: str | None
+    author: str | None
 
 
 class CountedLinks(results.Warned):
@@ -649,6 +654,7 @@ class CountedLinks(results.Warned):
     other_relations: NotRequired[list[graph.RelationCount]]
     crowded_out: NotRequired[list[graph.LinkView]]
     differently_spelled: NotRequired[list[graph.UsedName]]
+    beyond_depth: NotRequired[bool | None]
 
 
 class KgTimelineOptions(Place, Reaching, arguments.ReadOptions, total=False):
@@ -660,6 +666,8 @@ class KgTimelineOptions(Place, Reaching, arguments.ReadOptions, total=False):
     count: int
     cursor: str | None
     follow: bool
+    org: str | None
+    author: str | None
 
 
 class LineageOptions(Place, Reaching, arguments.ReadOptions, total=False):

@@ -75,7 +75,7 @@ class Matches(Warned):
     evidence_incomplete: NotRequired[Annotated[str, "Why links may lack some evidence."]]
 
 
-@operation(agents=True, read_only=True, tool="memory_kg_match", needs=RECALL, cost=Cost.NAMESPACE)
+@operation(agents=True, read_only=True, tool="memory_kg_match", needs=RECALL, cost=Cost.STORE)
 async def kg_match(
     call: Call,
     match: Annotated[Sequence[GivenPattern], Range(1, PATTERN_COUNT_MAX), "All must hold."],

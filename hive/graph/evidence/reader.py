@@ -14,17 +14,19 @@ The limits for one memory:
 - Ancestors examined: 256 a memory, or down to 16 in a result with over 16 memories; 16 flawed ones
   are listed.
 - Earlier versions whose marks and sources count: The newest 256 that have any, invalidated ones
-  first.
+  first. Also those with each organisation's newest 64 disputes and 64 confirmations.
 """
 
 from __future__ import annotations
 
+from collections import ChainMap
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import field, replace
 from itertools import chain
 from typing import Final, NamedTuple
 
 from hive.graph.evidence.lineage import Lineage
+from hive.graph.evidence.shared_lives import SharedLife, SharedLives
 from hive.graph.marks import Mark, MarkKind, in_turns
 from hive.graph.model import Scope
 from hive.graph.query.view import VERSION_COUNT_MAX, View
@@ -134,6 +136,10 @@ class EvidenceReader:
         self.lineage = Lineage(index, index.deltas, self.view.readable)
         self._marks: dict[str, list[Mark]] = {}
         self._lives = self.view.lives(wall_ms)
+        self._shared_lives = SharedLives(self._lives, index.versions)
+        self._shared_standings: dict[SharedLife, Standing] = {}
+        self._endings: dict[tuple[SharedLife, str, str], dict[Invalidation, Mark]] = {}
+        self._own_sources: dict[tuple[SharedLife, bytes], list[tuple[bytes, Held | None]]] = {}
         self._cited: dict[bytes, Held | None] = {}
         self._absent_sources: set[tuple[bytes, str]] = set()
         """Each id that is not stored, with an organisation that cites it."""
@@ -223,8 +229,14 @@ class EvidenceReader:
             self._load(ids)
         return sorted([mark for id in ids for mark in self._marks[id]], reverse=True)
 
+    def expect(self, deltas: Iterable[Held]) -> None:
+        """Lets the versions of one memory among these deltas share their work."""
+        self._shared_lives.expect(held.delta.id for held in deltas)
+
     def prefetch(self, deltas: Iterable[Held]) -> None:
-        self._load(id for held in deltas for id in _ids(held))
+        expected = list(deltas)
+        self.expect(expected)
+        self._load(id for held in expected for id in _ids(held))
 
     def _load(self, ids: Iterable[str]) -> None:
         if missing := [id for id in dict.fromkeys(ids) if id not in self._marks]:
@@ -241,19 +253,31 @@ class EvidenceReader:
         id, header = held.delta.id, held.delta.header
         if not (duplicates or other_ids) and id in self._standings:
             return self._standings[id]
-        found = Standing(self._lives.of(held))
+        shared = self._shared_lives.of(held)
         self.asked.setdefault(id.hex(), header.namespace)
         names = [each.hex() for each in self.lineage.names(held)]
-        if len(found.life.versions) > 1:
-            self._use_versions(found.life, header.namespace)
-            names += [x.hex() for each in found.life.versions for x in (each.id, each.blinded_id)]
         names += [name for each in duplicates for name in _ids(each)]
         names += other_ids
-        if marks := self.marks([*dict.fromkeys(names)]):
-            self.sort_into(found, marks)
-            found.invalidation = self._invalidation(held, found.life, found.life.get(id))
+        of_versions = shared.real_ids if len(shared.life.versions) > 1 else {}
+        if of_versions and shared not in self._shared_standings:
+            self._use_versions(shared.life, header.namespace)
+        further = self.marks([name for name in dict.fromkeys(names) if name not in of_versions])
+        if further or not of_versions:
+            found = self._marked(shared.life, [*of_versions], further)
+        else:
+            if shared not in self._shared_standings:
+                self._shared_standings[shared] = self._marked(shared.life, [*of_versions], [])
+            found = replace(self._shared_standings[shared])
+        if further or of_versions:
+            found.invalidation = self._invalidation(held, shared.life.get(id))
         if not (duplicates or other_ids):
             self._standings[id] = found
+        return found
+
+    def _marked(self, life: Life, ids: Sequence[str], further: list[Mark]) -> Standing:
+        found = Standing(life)
+        if marks := sorted(self.marks(ids) + further, reverse=True) if ids else further:
+            self.sort_into(found, marks)
         return found
 
     def _use_versions(self, life: Life, namespace: str) -> None:
@@ -296,15 +320,23 @@ class EvidenceReader:
         for each in (*standing.disputes, *standing.confirmations):
             self.statements[each.id] = None
 
-    def _invalidation(self, held: Held, life: Life, version: Version | None) -> Mark | None:
-        """The invalidation that ends a version of `held`'s memory or, without one, a link."""
+    def _binding_invalidations(self, held: Held) -> dict[Invalidation, Mark]:
+        """Those of a link, or of any version of a memory, from its namespace and organisation."""
+        shared = self._shared_lives.of(held)
         owner = held.delta.header.namespace, self.view.deltas.org(held.delta)
-        binding = {
-            invalidation_in(each)._replace(is_reissue=self._lives.is_reissue(each.id)): each
-            for each in self.marks([x.id.hex() for x in life.versions] or [held.delta.id.hex()])
-            if each.kind == MarkKind.INVALIDATION
-            if (each.origin.namespace, each.origin.org) == owner
-        }
+        if (key := (shared, *owner)) not in self._endings:
+            self._endings[key] = {
+                invalidation_in(each)._replace(is_reissue=self._lives.is_reissue(each.id)): each
+                for each in self.marks(shared.ids or [held.delta.id.hex()])
+                if each.kind == MarkKind.INVALIDATION
+                if (each.origin.namespace, each.origin.org) == owner
+            }
+        return self._endings[key]
+
+    def _invalidation(self, held: Held, version: Version | None) -> Mark | None:
+        """The invalidation that ends a version of `held`'s memory or, without one, a link."""
+        life = self._shared_lives.of(held).life
+        binding = self._binding_invalidations(held)
         first = life.invalidation(version, binding) if version else min(binding, default=None)
         if first is None:
             return None
@@ -333,13 +365,9 @@ class EvidenceReader:
         life, version = standing.life, standing.life.get(held.delta.id)
         if version and version.is_forgotten:
             return [Flaw("forgotten", "")]
-        later = [each for each in life.versions if each.hlc > held.delta.header.hlc]
-        named = {
-            x.target
-            for x in self.marks([x.id.hex() for x in later])
-            if x.kind == MarkKind.INVALIDATION
-        }
-        endings = (self._invalidation(held, life, x) for x in later if x.id.hex() in named)
+        named = {life.get(ending.target) for ending in self._binding_invalidations(held)}
+        later = sorted(x for x in named if x and x.hlc > held.delta.header.hlc)
+        endings = (self._invalidation(held, x) for x in later)
         for ending in filter(None, chain([standing.invalidation], endings)):
             if self.is_in_force(ending):
                 found.append(Flaw("invalidated", ending.stored_text, ending.origin.org))
@@ -382,22 +410,33 @@ class EvidenceReader:
     def _sources(self, held: Held) -> Iterator[tuple[bytes, Held | None]]:
         """What this version and the earlier ones cite, other than each other."""
         header = held.delta.header
-        versions = self.standing(held).life.versions if header.kind == Kind.SUPERSEDE else ()
-        own = {each.id for each in versions}
-        earlier = [x for x in versions if x.has_sources and x.hlc < header.hlc and not x.is_cut_off]
-        committed = (self.cited(x.id) for x in earlier if x.id not in self._uncommitted)
-        for citing in filter(None, (held, *committed)):
-            for id in cited_parents(citing.delta.header):
-                if id not in own and id not in replaced_by(citing.delta.header):
-                    source = self.cited(id, citing)
-                    yield (source.delta.id if source else id), source
+        if header.kind != Kind.SUPERSEDE:
+            yield from self._cited_by(held, None)
+            return
+        self.standing(held)  # it asks the other holders for the versions
+        shared = self._shared_lives.of(held)
+        yield from self._cited_by(held, shared.life)
+        for version in shared.with_sources:
+            if version.hlc < header.hlc and version.id not in self._uncommitted:
+                if (key := (shared, version.id)) not in self._own_sources:
+                    citing = self.cited(version.id)
+                    self._own_sources[key] = (
+                        [*self._cited_by(citing, shared.life)] if citing else []
+                    )
+                yield from self._own_sources[key]
+
+    def _cited_by(self, citing: Held, life: Life | None) -> Iterator[tuple[bytes, Held | None]]:
+        for id in cited_parents(citing.delta.header):
+            if not (life and life.get(id)) and id not in replaced_by(citing.delta.header):
+                source = self.cited(id, citing)
+                yield (source.delta.id if source else id), source
 
     def citations(self, cited: Held, standing: Standing) -> list[Citation]:
         if not standing.citations:
             return []
         marks = sorted(standing.citations[:CITATION_COUNT_MAX], key=lambda each: each.kind)
-        real_ids = {each.blinded_id.hex(): each.id.hex() for each in standing.life.versions}
-        real_ids[cited.delta.blinded_id.hex()] = cited.delta.id.hex()
+        own_ids = {cited.delta.blinded_id.hex(): cited.delta.id.hex()}
+        real_ids = ChainMap(own_ids, self._shared_lives.of(cited).real_ids)
         citing = [(mark, held) for mark in marks if (held := self.cited(mark.id))]
         self.prefetch(held for _, held in citing)
         found: dict[bytes, Citation] = {}

@@ -64,6 +64,7 @@ def resting_on(
     while frontier:
         children = list(islice(reader.lineage.children_of(frontier), visits_left + 1))
         frontier, visits_left = [], visits_left - len(children)
+        reader.expect(children)
         for held in children:
             id, content = held.delta.id, reader.content(held)
             replaced = replaced_by(held.delta.header)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final
 
 from hive.batches import batched
@@ -41,14 +41,15 @@ class LifeReader:
         self._expired_up_to_ms, self._as_of_ms, self._hidden = expired_up_to_ms, as_of_ms, hidden
         self._past: dict[int, Life] = {}
 
-    def of(self, held: Held, newest_count: int = 0) -> Life:
+    def of(self, held: Held, newest_count: int = 0, also: Collection[bytes] = ()) -> Life:
         """The memory of a version. It has no versions if the delta is of another kind.
 
-        Beside what decides its state, it has the last `newest_count` versions, or `ALL`.
+        Beside what decides its state, it has the last `newest_count` versions, or `ALL`, and
+        those with the ids in `also`.
         """
         id, namespace = held.delta.id, held.delta.header.namespace
         if family := self._table.family_of(id):
-            return self.of_family(family, namespace, newest_count, id)
+            return self.of_family(family, namespace, newest_count, id, also)
         return self.life(filter(None, [only_version(held)]), namespace)
 
     def has_relatives(self, id: bytes) -> bool:
@@ -83,7 +84,12 @@ class LifeReader:
         return self.of_family(families[0], namespace, newest_count) if families else Life((), 0)
 
     def of_family(
-        self, family: int, namespace: str, newest_count: int = 0, id: bytes = b""
+        self,
+        family: int,
+        namespace: str,
+        newest_count: int = 0,
+        id: bytes = b"",
+        also: Collection[bytes] = (),
     ) -> Life:
         table = self._table
         if family in self._past:
@@ -99,6 +105,7 @@ class LifeReader:
             versions = [version for other in families for version in table.decisive(other)]
         versions = list(self._committed(versions))
         wanted = {id, *(each.text_id for each in versions)}
+        wanted.update(other for other, number in table.families_of(also) if number in families)
         is_complete = not any(x.replaces or x.origins or x.replaced_hlc for x in versions)
         if not is_complete and len(versions) == len(families) == 1 and not versions[0].replaces:
             is_complete = table.has_one_version(family)  # a copy that was never updated
@@ -205,9 +212,14 @@ class SweptLifeReader(LifeReader):
     """
 
     def of_family(
-        self, family: int, namespace: str, newest_count: int = 0, id: bytes = b""
+        self,
+        family: int,
+        namespace: str,
+        newest_count: int = 0,
+        id: bytes = b"",
+        also: Collection[bytes] = (),
     ) -> Life:
-        life = super().of_family(family, namespace, newest_count, id)
+        life = super().of_family(family, namespace, newest_count, id, also)
         if len(life.versions) < 2 or not any(self._has_ended(life, x) for x in life.versions):
             return life
         swept = {each: self._swept(life, each) for each in self._table.memory_of(family)[0]}

@@ -65,7 +65,8 @@ class Answer:
     def _counted(self, table: Table) -> list[Row]:
         plan = self._plan
         counts: dict[Row, int] = {} if plan.keys else {(): 0}
-        members = self._members = {key: [] for key in counts}
+        members = self._members
+        members.update((key, []) for key in counts)
         for batch in self._budget.paced(list(self._witnesses)):
             for values in batch:
                 key = values[:-1]

@@ -22,22 +22,17 @@ class Ends:
         self.reader = reader
         self.values = values
         self.entities = Entities(reader)
-        self._checked: set[str] = set()
-        self._with_others: set[str] = set()
         self._versions: dict[str, tuple[str, ...]] = {}
         self._by_name: dict[tuple[str, str], Value] = {}
 
     def with_other_names(self, names: Collection[str]) -> set[str]:
         """Those that have entity statements or versions in scope."""
-        if new := [name for name in names if name not in self._checked]:
-            for name in sorted(self.reader.with_namings(new)):
-                if self.entities.references(name):
-                    self._with_others.add(name)
-            for name in sorted(name for name in new if len(name) == _ID_LENGTH):
-                if len(self._versions_of(name)) > 1:
-                    self._with_others.add(name)
-            self._checked.update(new)
-        return self._with_others.intersection(names) if self._with_others else set()
+        named = sorted(self.reader.with_namings(names))
+        found = set(filter(self.entities.references, named))
+        if _ID_LENGTH in map(len, names):
+            ids = sorted(name for name in names if len(name) == _ID_LENGTH)
+            found.update(id for id in ids if len(self._versions_of(id)) > 1)
+        return found
 
     def value(self, org: str, name: str) -> Value:
         """The end of one of the organisation's links."""

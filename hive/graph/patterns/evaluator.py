@@ -188,7 +188,7 @@ class Evaluator:
         return self._solve(group, seed, {_KEY, *needed.intersection(group.own)})
 
     def _without(self, table: Table, group: Group) -> Table:
-        excluded = self._matches(table, group, set()).distinct(_KEY)
+        excluded: Collection[object] = self._matches(table, group, set()).distinct(_KEY)
         key_of = table.getter(group.shared)
         batches = self.budget.paced(table.rows)
         return table.with_rows([x for batch in batches for x in batch if key_of(x) not in excluded])

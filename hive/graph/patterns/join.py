@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from itertools import chain
+from itertools import chain, islice
 
+from hive.graph.patterns.budget import PAUSE_STEP_COUNT
 from hive.graph.patterns.chains import closure
 from hive.graph.patterns.edges import Edges, Targets
 from hive.graph.patterns.plan import Pattern
@@ -115,12 +116,10 @@ class Join:
     def _extended(self, starts: list[_Start]) -> list[Row]:
         self._table.charge_rows(sum(len(targets) for _, targets in starts))
         rows: list[Row] = []
-        for row, targets in starts:
-            if len(targets) == 1:
-                rows.append((*row, *targets))
-            else:
-                rows += [(*row, target) for target in targets]
-            self._budget.note_work(len(targets))
+        made = (row + (target,) for row, targets in starts for target in targets)  # noqa: RUF005 (faster)
+        while batch := list(islice(made, PAUSE_STEP_COUNT)):
+            rows += batch
+            self._budget.note_work(len(batch))
         return rows
 
     def _checked(self, starts: list[_Start]) -> list[Row]:

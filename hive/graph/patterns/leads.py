@@ -40,7 +40,12 @@ def find_leads(plan: Plan, evaluator: Evaluator, answer: Answer) -> Leads:
             for relation in pattern.triple.relations
             if not evaluator.ends(pattern).reader.has_relation(relation)
         ]
-        if names := _names_in(pattern):
+        names = _names_in(pattern)
+        if leads.dead_end is None:  # only other spellings and aliases are suggested then
+            reader = evaluator.ends(pattern).reader
+            named = reader.with_namings(names)
+            names = tuple(x for x in names if x in named or reader.may_have_variants(x))
+        if names:
             graph = _graph(evaluator, pattern)
             variants += suggestions(graph, names, is_empty=leads.dead_end is not None)
     if leads.dead_end and failed:

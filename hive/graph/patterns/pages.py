@@ -70,9 +70,10 @@ def match_page(index: GraphIndex, pager: Pager, request: MatchRequest) -> MatchP
     plan = request.plan
     scopes = tuple(dict.fromkeys(pattern.scope for pattern in plan.patterns))
     digest, key = read_cursor(request.name, request.cursor)
-    watch = pager.watch(scopes)
-    progress: _Progress | None = pager.resume(request.cursor, watch)
-    progress = progress or _start(index, pager, plan, key)
+    if not (running := pager.resume(index, request.cursor, scopes)):
+        running = pager.begin(scopes)
+        running.state = _start(index, pager, plan, key)
+    progress: _Progress = running.state
     answer = progress.answer
     rows = list(islice(answer.rows, request.page_size))
     progress.returned_count += len(rows)
@@ -86,7 +87,8 @@ def match_page(index: GraphIndex, pager: Pager, request: MatchRequest) -> MatchP
     cursor = None
     if progress.returned_count < answer.row_count:
         cursor = write_cursor(request.name, digest, _position(answer, rows[-1]))
-        pager.suspend(cursor, watch, progress)
+        running.views = list(evaluator.readers())
+        pager.suspend(cursor, running)
     return MatchPage(
         rows, answer.row_count, digest.hex(), cursor, proofs, leads, progress.origins, unknown
     )

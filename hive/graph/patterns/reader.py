@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import chain
 from operator import itemgetter
-from typing import Final
+from typing import Any, Final
 
 from hive.batches import batched
 from hive.graph.model import OPEN_END, Edge, Scope
@@ -29,7 +29,7 @@ SCAN_NAME_COUNT_MIN: Final = 64
 """For fewer names, it is not worth asking whether the whole relation is smaller."""
 SCAN_LINK_COUNT_MAX: Final = 250_000
 """Counting more would delay a pause."""
-NAMING_LOOKUP_COST: Final = 4
+NAMING_LOOKUP_COST: Final = 6
 """One statement about a name takes as long as reading so many rows of the whole table."""
 
 Pair = tuple[str, str, int]
@@ -45,6 +45,9 @@ class LinkReader(View):
         self.budget = budget
         self.origins_read: set[int] = set()
         self._found_relations: set[str] = set()
+        self._named: set[str] = set()
+        self._checked: set[str] | None = set()
+        """The names for which `_named` is right; None if it is for all."""
         self._naming_cost = 0
         self._all_namings: dict[str, list[Naming]] | None = None
         self._all_given: dict[tuple[str, str], list[str]] = {}
@@ -142,22 +145,25 @@ class LinkReader(View):
 
     def with_namings(self, names: Iterable[str]) -> set[str]:
         asked = list(names) if self.has_names else []
-        known = self._namings_in_memory(len(asked))
-        if known is not None:
-            return known.keys() & asked
-        found: set[str] = set()
-        for batch in self.budget.paced(asked):
-            found |= super().with_namings(batch)
-        return found
+        if self._checked is not None:
+            new = [name for name in asked if name not in self._checked]
+            self._checked.update(new)
+            if len(self._checked) <= self._naming_count:
+                for batch in self.budget.paced(new):
+                    self._named |= super().with_namings(batch)
+            else:
+                self._checked = None
+                self._named.update(name for (name,) in self._all_rows("name FROM names n WHERE 1"))
+        return self._named.intersection(asked)
 
     def namings(self, name: str) -> list[Naming]:
-        known = self._namings_in_memory(NAMING_LOOKUP_COST)
+        known = self._namings_in_memory()
         found = list(self._namings(name)) if known is None else known.get(name, [])
         self.charge(len(found))
         return found
 
     def names_given_to(self, entity: str, org: str) -> Iterator[str]:
-        if self._namings_in_memory(NAMING_LOOKUP_COST) is None:
+        if self._namings_in_memory() is None:
             found = sorted(self._names_given_to(entity, org))
         else:
             found = sorted(self._all_given.get((entity, org), ()))
@@ -168,24 +174,28 @@ class LinkReader(View):
     def _naming_count(self) -> int:
         return self._index.db.execute("SELECT max(rowid) FROM names").fetchone()[0] or 0
 
-    def _namings_in_memory(self, cost: int) -> dict[str, list[Naming]] | None:
+    def _namings_in_memory(self) -> dict[str, list[Naming]] | None:
         """All statements by name, once single lookups would have cost as much as reading them."""
         if self._all_namings is None:
-            self._naming_cost += cost
+            self._naming_cost += NAMING_LOOKUP_COST
             if self._naming_cost > self._naming_count:
                 self._read_all_namings()
         return self._all_namings
 
+    def _all_rows(self, selection: str) -> Iterator[tuple[Any, ...]]:
+        sql = f"SELECT {selection} AND n.rowid BETWEEN :first AND :last"
+        for first in range(1, self._naming_count + 1, NAMES_PER_STATEMENT):
+            last = first + NAMES_PER_STATEMENT - 1
+            yield from self._execute(sql, {"first": first, "last": last}).fetchall()
+            self.note_work(NAMES_PER_STATEMENT)
+
     def _read_all_namings(self) -> None:
-        sql = f"""SELECT hlc, id, name, entity, origin {self._names_sql}
-            AND n.rowid BETWEEN :first AND :first + {NAMES_PER_STATEMENT - 1}"""
         origins = self._index.origins
         stamped: dict[str, list[tuple[int, bytes, Naming]]] = {}
-        for first in range(1, self._naming_count + 1, NAMES_PER_STATEMENT):
-            for hlc, id, name, entity, origin in self._execute(sql, {"first": first}).fetchall():
-                stamped.setdefault(name, []).append((hlc, id, Naming(entity, id, origins[origin])))
-                self._all_given.setdefault((entity, origins[origin].org), []).append(name)
-            self.note_work(NAMES_PER_STATEMENT)
+        rows = self._all_rows(f"hlc, id, name, entity, origin {self._names_sql}")
+        for hlc, id, name, entity, origin in rows:
+            stamped.setdefault(name, []).append((hlc, id, Naming(entity, id, origins[origin])))
+            self._all_given.setdefault((entity, origins[origin].org), []).append(name)
         self._all_namings = {}
         for name in chain.from_iterable(self.budget.paced(list(stamped))):
             self._all_namings[name] = [naming for _, _, naming in sorted(stamped[name])]

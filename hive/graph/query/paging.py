@@ -2,7 +2,7 @@
 
 A cursor names the query, the last item returned and the digest so far. It holds no rights and
 nothing local, so it works after a restart and on another node: the query is run again up to that
-item. A few unfinished queries are kept, which saves that work while the graph does not change.
+item. A few unfinished queries are kept, which saves that work (`suspended`).
 The items before the cursor are compared by key, and only those of the page are decoded.
 
 The digest is a hash chain over all items up to the end of the page, so that of the last page
@@ -20,7 +20,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from hive.errors import ConfigError, StateError
 from hive.graph.model import Edge, Hop, Link, Origin, Scope
-from hive.graph.query.suspended import SuspendedQueries
+from hive.graph.query.suspended import RunningQuery, SuspendedQueries
 from hive.graph.query.view import STEP_COUNT_MAX, Sharing, View, WorkLimitReached
 from hive.graph.query.walks import Graph, Variant
 from hive.graph.shapes import Summary
@@ -50,6 +50,13 @@ class Undecoded[T](NamedTuple):
     decode: Callable[[Graph, Sequence[Link]], Item[T]]
 
 
+class DepthEnd(NamedTuple):
+    """Follows the last result of a walk that has a depth. `goes_on` looks beyond that depth."""
+
+    goes_on: Callable[[], bool]
+    key: bytes = b""
+
+
 Result = Item[T] | Undecoded[T]
 
 
@@ -62,6 +69,8 @@ class Page[T](NamedTuple):
     truncated: bool
     suggestions: tuple[Variant, ...] = ()
     summary: Summary | None = None
+    beyond_depth: bool | None = None
+    """On the last page of a walk: whether links go on beyond its depth, if that was found out."""
     unknown_links: Sequence[Origin] = ()
     """The authors of the links in scope that this release cannot decode."""
 
@@ -73,7 +82,7 @@ class Query[T](NamedTuple):
     variants of `names`.
     """
 
-    run: Callable[..., Iterator[Result[T]]]
+    run: Callable[..., Iterator[Result[T] | DepthEnd]]
     arguments: tuple[object, ...] = ()
     seeks: bool = False
     names: tuple[str, ...] = ()
@@ -83,6 +92,8 @@ class Query[T](NamedTuple):
     """A function of `hive.graph.summaries.first_page`, for the first page."""
     inner_names: Callable[[T], Iterable[str]] | None = None
     """The names in an item from which the query continues."""
+    reads_new_links: bool = False
+    """Whether a new link can only add a result, at its place in the order of stamps."""
 
 
 def cursor_name[T](query: Query[T], scope: Scope) -> bytes:
@@ -96,17 +107,19 @@ def cursor_name[T](query: Query[T], scope: Scope) -> bytes:
 
 
 class Pager(SuspendedQueries):
-    """Runs queries a page at a time. Call `reset` before the index changes."""
+    """Runs queries a page at a time."""
 
     def __init__(
         self,
         view: Callable[[GraphIndex, Scope, int], View] = View,
         pause: Callable[[], None] = lambda: None,
+        look_beyond: Callable[[DepthEnd], bool | None] = lambda end: end.goes_on(),
     ) -> None:
         """Queries call `pause` regularly. Meanwhile others may run, and rows may be added."""
         super().__init__()
         self._view = view
         self._pause = pause
+        self._look_beyond = look_beyond
 
     def sharing(self, index: GraphIndex) -> Sharing:
         """For a query that starts now."""
@@ -143,14 +156,14 @@ class Pager(SuspendedQueries):
     ) -> Page[T]:
         graph = new_graph()
         scope = graph.view.scope
-        watch = self.watch([scope])
         name = cursor_name(query, scope)
         digest, key = read_cursor(name, cursor)
         found: list[Result[T]] = []
         is_stopped = False
+        running = self._running_query(graph.view, query, cursor)
         try:
-            item, rest = self.resume(cursor, watch) or self._start(graph, query, key)
-            while item is not None and len(found) < count:
+            item, rest = running.state or self._start(graph, query, key)
+            while isinstance(item, Item | Undecoded) and len(found) < count:
                 found.append(item)
                 key = item.key
                 item = next(rest, None)
@@ -165,16 +178,32 @@ class Pager(SuspendedQueries):
             is_stopped = True
         if is_stopped:
             return Page(values, digest.hex(), None, truncated=True)
-        if item is None:
-            return Page(values, digest.hex(), None, truncated=False)
+        if not isinstance(item, Item | Undecoded):
+            page = Page(values, digest.hex(), None, truncated=False)
+            if item is not None:
+                with running.views[0].trying(STEP_COUNT_MAX):
+                    page = page._replace(beyond_depth=self._look_beyond(item))
+            return page
         cursor = write_cursor(name, digest, key)
         if not query.seeks:
-            self.suspend(cursor, watch, (item, rest))
+            running.state = item, rest
+            self.suspend(cursor, running)
         return Page(values, digest.hex(), cursor, truncated=True)
+
+    def _running_query(self, view: View, query: Query[T], cursor: str | None) -> RunningQuery:
+        """The one that was kept for the cursor, or else a new one in this view."""
+        if running := self.resume(view.index, cursor, [view.scope]):
+            running.views[0].share_index(view.sharing)
+            return running
+        # A new link may have a new origin, which the view's filter of authors lacks.
+        reads_new_links = query.reads_new_links and not view.scope.authors
+        running = self.begin([view.scope], reads_new_links=reads_new_links)
+        running.views.append(view)
+        return running
 
     def _start(
         self, graph: Graph, query: Query[T], after: bytes
-    ) -> tuple[Result[T] | None, Iterator[Result[T]]]:
+    ) -> tuple[Result[T] | DepthEnd | None, Iterator[Result[T] | DepthEnd]]:
         if query.seeks:
             items = query.run(graph, *query.arguments, after)
         else:

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from hive.errors import StateError
 from hive.graph.model import Edge, Origin, Scope
-from hive.graph.query.paging import Page, Pager, Query
+from hive.graph.query.paging import DepthEnd, Page, Pager, Query
 from hive.graph.query.view import End, NameUse, Naming, View, WorkLimitReached
 from hive.graph.storage.deltas import Deltas, FetchedDeltas
 from hive.graph.storage.index import GraphIndex
@@ -77,6 +77,10 @@ class _RecordingView(View):
     ) -> Iterator[tuple[Any, ...]]:
         self._lookups[end, name] = None
         return super()._look_up(columns, end, name, org)
+
+    def link_ids_at(self, end: End, names: Sequence[str]) -> Iterator[bytes]:
+        self._lookups.update(dict.fromkeys((end, name) for name in names))
+        return super().link_ids_at(end, names)
 
     def edges_by_subject(self) -> Iterator[Edge]:
         self._lookups["all", ""] = None
@@ -172,7 +176,17 @@ class PartialGraph:
         """The page so far, or the error of a cursor not yet reached, and the lookups to fetch."""
         lookups: dict[Lookup, None] = {}
         scope = replace(scope, namespaces=tuple((name, 0) for name in self.index.spaces))
-        pager = Pager(view=partial(_RecordingView, lookups))
+
+        def look_beyond(end: DepthEnd) -> bool | None:
+            """Uses only what is fetched, because one more level can be far larger."""
+            needed = dict(lookups)
+            goes_on = end.goes_on()
+            is_whole = not any(map(self.lacks, lookups))
+            lookups.clear()
+            lookups.update(needed)
+            return goes_on if goes_on or is_whole else None
+
+        pager = Pager(view=partial(_RecordingView, lookups), look_beyond=look_beyond)
         page: Page[T] | StateError
         try:
             page = pager.page(self.index, scope, query, count, cursor)

@@ -9,8 +9,9 @@ from functools import partial
 from typing import Final, TypedDict
 
 from hive.graph.model import Direction, Edge, Hop, Link, format_time
-from hive.graph.query.paging import Item, Undecoded
-from hive.graph.query.walks import Graph
+from hive.graph.query.depth_ends import has_further_links, has_longer_path
+from hive.graph.query.paging import DepthEnd, Item, Undecoded
+from hive.graph.query.walks import Graph, Trail
 from hive.graph.shapes import LinkView
 from hive.memory.stored_text import TextSource, derived, stored
 from hive.wire.clock import hlc_wall_ms
@@ -37,10 +38,12 @@ class ContradictionView(TypedDict):
 
 def neighbourhood(
     graph: Graph, entity: str, depth: int, direction: Direction
-) -> Iterator[Undecoded[LinkView]]:
+) -> Iterator[Undecoded[LinkView] | DepthEnd]:
+    trail = Trail()
     decoders = [partial(_single_link, distance) for distance in range(depth + 1)]
-    for hop, distance in graph.hops_within(entity, depth, direction):
+    for hop, distance in graph.hops_within(entity, depth, direction, trail):
         yield Undecoded(_key_of(hop), (hop,), decoders[distance])
+    yield DepthEnd(partial(has_further_links, graph, trail, direction))
 
 
 def timeline(graph: Graph, entity: str, direction: Direction) -> Iterator[Undecoded[LinkView]]:
@@ -71,9 +74,10 @@ def of_relation(graph: Graph, after: bytes) -> Iterator[Item[LinkView]]:
 
 def paths(
     graph: Graph, source: str, target: str, depth: int, direction: Direction
-) -> Iterator[Undecoded[PathView]]:
+) -> Iterator[Undecoded[PathView] | DepthEnd]:
     for path in graph.hop_paths(source, target, depth, direction):
         yield Undecoded(_group_key(path), path, _path_item)
+    yield DepthEnd(partial(has_longer_path, graph, source, target, depth, direction))
 
 
 def _path_item(graph: Graph, path: Sequence[Link]) -> Item[PathView]:

@@ -16,8 +16,12 @@ def sorted_in_runs[T](
 ) -> Iterator[T]:
     """A stable sort of short runs, which are merged as the result is read."""
     if len(items) <= SORT_COUNT:
-        return iter(sorted(items, key=key))  # type: ignore[arg-type, type-var]
+        return iter(_sorted(items, key))
     return _merged(items, note_work, key)
+
+
+def _sorted(items: Sequence[Any], key: Callable[[Any], Any] | None) -> list[Any]:
+    return sorted(items, key=key)
 
 
 def _merged(
@@ -25,7 +29,7 @@ def _merged(
 ) -> Iterator[Any]:
     runs = []
     for run in batched(items, SORT_COUNT):
-        runs.append(sorted(run, key=key))
+        runs.append(_sorted(run, key))
         note_work(len(run))
     for item in heapq.merge(*runs, key=key):
         note_work(1)

@@ -16,9 +16,11 @@ import json
 import sqlite3
 from array import array
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import cached_property
 from itertools import islice
 from typing import Any, Final, Literal, NamedTuple, TypeVar
+from weakref import WeakSet
 
 from hive.batches import batched
 from hive.graph.life_cycle.lives import LifeReader, SweptLifeReader
@@ -39,7 +41,7 @@ RESTATEMENT_COUNT_MAX: Final = 16
 STEP_COUNT_MAX: Final = 500_000
 """Lookups and rows that one query may use, over all of its pages."""
 VERSION_COUNT_MAX: Final = 512
-"""The newest versions of a memory that a graph query follows, beside those with links."""
+"""The newest versions of a memory that a graph query follows, beside all that have links."""
 SPELLINGS_PER_ORG: Final = 8
 COMMON_TERM_COUNT: Final = 512
 FEW_LANE_COUNT: Final = 16
@@ -137,10 +139,17 @@ class View:
         self.share_index(Sharing())
         self._steps_to_pause = PAUSE_STEP_COUNT
         self._heartbeat_count = 0
+        self._scans = WeakSet[sqlite3.Cursor]()
+        self._closing_count = 0
+        self._versions: dict[str, list[Version]] = {}
+        self.depends_on_any_write = False
+        """Whether it has read a memory's versions, or fixed the rows of a lookup in advance."""
         self._sparse_lookups: dict[tuple[str, End, str, str | None], list[_Row]] = {}
         """The results of lookups that passed over many rows, such as a hub's ended links."""
         self._is_heartbeat = f"l.row % {HEARTBEAT_ROW_COUNT} = 0"
-        self._names_sql = f"FROM names n WHERE {self._in_scope('n')}{self._of_scope_org('n')}"
+        self._names_sql = f"FROM names n WHERE {self._in_scope('n')}"
+        if not scope.follow:  # other organisations' aliases would lead only to their own links
+            self._names_sql += self._of_scope_org("n")
         self.has_names, self.has_links = index.db.execute(
             "SELECT EXISTS (SELECT 1 FROM names), EXISTS (SELECT 1 FROM links)"
         ).fetchone()
@@ -253,6 +262,24 @@ class View:
             raise WorkLimitReached
         self.note_work(steps)
 
+    @contextmanager
+    def trying(self, steps: int) -> Iterator[None]:
+        """Gives some work its own steps, and abandons it if they run out."""
+        steps_left = self.steps_left
+        self.steps_left = steps
+        try:
+            with suppress(WorkLimitReached):
+                yield
+        finally:
+            self.steps_left = steps_left
+
+    def close_scans(self) -> None:
+        """An open statement would block checkpoints. A scan of hops or edges opens it again."""
+        self._closing_count += 1
+        for cursor in list(self._scans):
+            cursor.close()
+        self._scans.clear()
+
     def note_work(self, steps: int = 1) -> None:
         """Counts work towards the next pause, but not against the budget."""
         self._steps_to_pause -= steps
@@ -329,6 +356,22 @@ class View:
             self.note_work(len(batch))
         return intervals
 
+    def link_ids_at(self, end: End, names: Sequence[str]) -> Iterator[bytes]:
+        """The links with one of these names at one end. It charges no steps."""
+        is_wanted = f"{self._is_wanted} AND {self._holds}"
+        index = "links" if self._own_lanes is None else "groups"
+        lookup = f"l.{end} = j.value"
+        if self._own_lanes is not None:
+            lookup += f" AND l.lane IN ({','.join(map(str, self._own_lanes)) or -1})"
+        sql = f"""SELECT l.id, {is_wanted}
+            FROM json_each(:names) j CROSS JOIN links l INDEXED BY {index}_by_{end}
+            WHERE {lookup} AND ({is_wanted} OR {self._is_heartbeat})"""
+        self.note_work(len(names))
+        for id, is_found in self._execute(sql, {"names": json.dumps(names)}):
+            self.note_work(1 if is_found else _HEARTBEAT_STEP_COUNT)
+            if is_found:
+                yield id
+
     def links_at(self, end: End, name: str, org: str | None) -> Iterator[Link]:
         """`hops_at` for a caller that needs every link whole."""
         return self._as_links(self._rows_at(_LINK_COLUMNS, end, name, org))
@@ -378,8 +421,10 @@ class View:
     def _by_rows(self, sql: str, values: Sequence[object] = ()) -> RowLookup | None:
         """Finds the rows that `sql` selects; None if sorting them could delay a pause."""
         found = self._index.db.execute(f"{sql} LIMIT {PAUSE_STEP_COUNT}", values).fetchall()
-        rows = json.dumps([row for (row,) in found])
-        return RowLookup(_IN_ROWS, {"rows": rows}) if len(found) < PAUSE_STEP_COUNT else None
+        if len(found) == PAUSE_STEP_COUNT:
+            return None
+        self.depends_on_any_write = True
+        return RowLookup(_IN_ROWS, {"rows": json.dumps([row for (row,) in found])})
 
     @cached_property
     def _own_lanes(self) -> list[int] | None:
@@ -433,12 +478,24 @@ class View:
         tables = self._link_tables if columns == _LINK_COLUMNS else "links l"
         sql = f"""SELECT {columns},
             CASE WHEN NOT ({self._is_heartbeat}) OR ({is_wanted}) THEN l.origin END FROM {tables}
-            WHERE {lookup} AND ({is_wanted} OR {self._is_heartbeat}) ORDER BY {order}"""
-        for row in self._execute(sql, values):
-            if row[-1] is not None:
+            WHERE {lookup} AND ({is_wanted} OR {self._is_heartbeat})"""
+        after = ""
+        while True:
+            closing_count = self._closing_count
+            cursor = self._execute(f"{sql}{after} ORDER BY {order}", values)
+            self._scans.add(cursor)
+            for row in cursor:
+                if row[-1] is None:
+                    self._note_heartbeat()
+                    continue
                 yield row
+                if closing_count != self._closing_count:
+                    break
             else:
-                self._note_heartbeat()
+                return
+            assert columns.startswith("l.hlc, l.id, l.row")
+            after = f" AND ({order}) > (SELECT {order} FROM links l WHERE l.row = :after)"
+            values = {**values, "after": row[2]}
 
     def _note_heartbeat(self) -> None:
         self._heartbeat_count += 1
@@ -609,6 +666,13 @@ class View:
         sql = "SELECT 1 FROM spellings WHERE key = ? AND name != ? LIMIT 1"
         return bool(self._index.db.execute(sql, (key_of(plain_spelling(name)), name)).fetchall())
 
+    def with_variants(self, names: Iterable[str]) -> set[str]:
+        """`may_have_variants` for a batch of names."""
+        sql = """SELECT value ->> 1 FROM json_each(?) WHERE EXISTS (
+            SELECT 1 FROM spellings WHERE key = value ->> 0 AND name != value ->> 1)"""
+        keyed = [(key_of(plain_spelling(name)), name) for name in names]
+        return {name for (name,) in self._index.db.execute(sql, (json.dumps(keyed),))}
+
     def _spelled_like(self, name: str, is_wanted: Callable[[str], bool]) -> list[NameUse]:
         plain = plain_spelling(name)
         key = key_of(plain)
@@ -698,13 +762,36 @@ class View:
 
     def versions(self, name: str) -> list[Version]:
         """The versions of the memory with this id, oldest first; none if it has only one."""
-        if not ID.fullmatch(name) or not self._index.versions.family_of(bytes.fromhex(name)):
+        if not ID.fullmatch(name):
+            return []
+        self.depends_on_any_write = True
+        if not (family := self._index.versions.family_of(bytes.fromhex(name))):
             return []
         held = self.deltas.delta(DeltaId(bytes.fromhex(name)))
         if held is None or not self.sees(held):
             return []
-        versions = self.lives().of(held, VERSION_COUNT_MAX).versions
-        return [each for each in versions if not each.is_cut_off and len(versions) > 1]
+        if name not in self._versions:
+            versions = self.lives().of(held, VERSION_COUNT_MAX).versions
+            if is_long := len(versions) >= VERSION_COUNT_MAX:
+                versions = self.lives().of(held, VERSION_COUNT_MAX, self._linked(family)).versions
+            found = [each for each in versions if not each.is_cut_off and len(versions) > 1]
+            self.note_work(len(versions))
+            names = [each.id.hex() for each in found] if is_long else []
+            self._versions.update(dict.fromkeys((name, *names), found))
+        return self._versions[name]
+
+    def _linked(self, family: int) -> list[bytes]:
+        """The versions of a memory that are at an end of a link in scope."""
+        kinds = ", ".join(
+            f"{x:d}" for x in (MarkKind.DISPUTE, MarkKind.CONFIRMATION, MarkKind.LINK)
+        )
+        sql = f"""SELECT v.id FROM json_each(:families) f
+            CROSS JOIN versions v INDEXED BY marked_versions
+            WHERE v.family = f.value AND v.marks AND EXISTS (SELECT 1 FROM marks m
+                WHERE m.target = lower(hex(v.id)) AND m.kind IN ({kinds})
+                AND {self._in_scope("m")})"""
+        families, _ = self._index.versions.memory_of(family)
+        return [id for (id,) in self._execute(sql, {"families": json.dumps(families)})]
 
 
 def skip_scan(table: str, key: str, lane: str) -> str:

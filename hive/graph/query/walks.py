@@ -32,6 +32,9 @@ NAMESAKES_PER_ORG: Final = 32
 """The names that are compared with an unknown one, for each of its words."""
 NAMES_PER_CORRECTION: Final = 8
 DISTANT_NAME_COUNT_MAX: Final = 6
+ISLAND_SEARCH_STEP_COUNT: Final = 1_000
+"""After so many steps, a search for paths checks whether one end is on a small island."""
+ISLAND_STEP_COUNT_MIN: Final = 250
 
 NEAR_ENDS: Final[dict[Direction, tuple[End, ...]]] = {
     "out": ("subject",),
@@ -76,6 +79,16 @@ class Variant(NamedTuple):
     via: str
     org: str
     org_name: str
+
+
+class Trail:
+    """What a traversal has passed."""
+
+    def __init__(self) -> None:
+        self.expanded: set[str] = set()
+        self.returned: set[bytes] = set()
+        self.last_hops: list[Hop] = []
+        """Those at its greatest depth."""
 
 
 class Graph:
@@ -163,21 +176,25 @@ class Graph:
         return self._followed[name]
 
     def hops_within(
-        self, start: str, depth: int, direction: Direction
+        self, start: str, depth: int, direction: Direction, trail: Trail | None = None
     ) -> Iterator[tuple[Hop, int]]:
         """Breadth-first: each link within `depth` hops once, with its distance from the start."""
         frontier = [start]
-        expanded: set[str] = set()
-        returned: set[bytes] = set()
+        trail = trail or Trail()
+        returned = trail.returned
         for distance in range(1, depth + 1):
+            if not frontier:
+                return
             reached: list[str] = []
-            for lookup in self.level(frontier, expanded, direction):
+            for lookup in self.level(frontier, trail.expanded, direction):
                 for hop in self.view.hops_at(*lookup):
                     if hop.id not in returned:
                         returned.add(hop.id)
                         yield hop, distance
                     if distance < depth:
                         reached += self.entities.names(hop.org, hop.far)
+                    else:
+                        trail.last_hops.append(hop)
             frontier = reached
 
     def edges_around(self, entity: str, direction: Direction) -> Iterator[Edge]:
@@ -222,13 +239,41 @@ class Graph:
         for _, same in groupby(merged, key=lambda dated: dated[1].id):  # a loop is in two streams
             yield min((hop for _, hop in same), key=lambda hop: hop.via)
 
+    def island(
+        self, source: str, target: str, direction: Direction, steps: int
+    ) -> set[bytes] | None:
+        """All links that can be reached from one of the two ends, if that takes so few steps.
+
+        Every path between the ends is made of them. The set is empty if none is at the other end.
+        The search does not use the query's steps.
+        """
+        searches = (target, source, _REVERSED[direction]), (source, target, direction)
+        for start, other, heading in searches:
+            graph = Graph(self.view)  # what it caches must not spare the query any steps
+            links = None
+            with self.view.trying(steps):
+                links = {hop.id for hop, _ in graph.hops_within(start, steps + 1, heading)}
+            if links is not None:
+                with self.view.trying(self.view.steps_left):
+                    last_steps = graph._steps([other], _REVERSED[heading])
+                    return links if any(step.hop.id in links for step in last_steps) else set()
+                return links
+        return None
+
     def hop_paths(
-        self, source: str, target: str, depth: int, direction: Direction
+        self,
+        source: str,
+        target: str,
+        depth: int,
+        direction: Direction,
+        length_min: int = 1,
+        island: set[bytes] | None = None,
     ) -> Iterator[tuple[Hop, ...]]:
         """The paths that repeat no entity, shortest first.
 
         The search meets in the middle: `toward[k]` maps a name to the steps that begin a walk of
         exactly k links to the target, and a depth-first search from the source finishes on them.
+        Once it knows the links of an `island`, it takes no others.
         """
         toward: list[dict[str, list[Step]]] = [{target: []}]
 
@@ -238,6 +283,8 @@ class Graph:
             also = {x: via for name in names for x, via in self.followed(name).items()}
             also = dict.fromkeys(names, "") | {x: via for x, via in also.items() if x not in names}
             if not left:
+                if target not in also and "version" in map(self.followed(target).get, names):
+                    also[target] = "version"  # an old version without links is not followed
                 if target in also:
                     yield (*path[:-1], path[-1]._replace(via=also[target] or path[-1].via))
                 return
@@ -254,6 +301,8 @@ class Graph:
             taken: set[tuple[bytes, str, str]] = set()
             for step in steps:
                 self.view.charge()
+                if island is not None and step.hop.id not in island:
+                    continue
                 reached = self._reached(step)
                 key = step.hop.id, step.near, step.far
                 is_loop = step.near in crossed and step.near in reached
@@ -262,17 +311,25 @@ class Graph:
                     further = visited.union(reached, also, {step.near}.intersection(crossed))
                     yield from extend((*path, step.hop), reached, further, left - 1)
 
+        steps_at_start = self.view.steps_left
         for length in range(1, depth + 1):
+            used = steps_at_start - self.view.steps_left
+            if island is None and used >= ISLAND_SEARCH_STEP_COUNT:
+                allowed = max(used // 4, ISLAND_STEP_COUNT_MIN)
+                if (island := self.island(source, target, direction, allowed)) == set():
+                    return
             if length // 2 == len(toward):
                 level: dict[str, list[Step]] = defaultdict(list)
                 ends = [*toward[-1], *self._crossed(toward[-1] if len(toward) > 1 else (), ())]
                 for back in self._steps(ends, _REVERSED[direction]):
-                    for name in self._reached(back):
-                        level[name].append(Step(back.hop, back.far, back.near))
+                    if island is None or back.hop.id in island:
+                        for name in self._reached(back):
+                            level[name].append(Step(back.hop, back.far, back.near))
                 if not level:
                     return
                 toward.append(level)
-            yield from extend((), (source,), {source}, length)
+            if length >= length_min:
+                yield from extend((), (source,), {source}, length)
 
     def conflicts(self, entity: str | None) -> Iterator[Conflict]:
         """The contradictions about one subject, or about all in order of their names."""
@@ -359,7 +416,9 @@ class Graph:
     def _lookups(self, names: Iterable[str], direction: Direction) -> Iterator[LinkLookup]:
         done: set[tuple[str, str | None]] = set()
         for entity in names:
-            for name, org, via in self._spellings(entity):
+            # A name that is done was listed as a version, together with all other versions.
+            is_version = (entity, None) in done and not self.view.scope.follow
+            for name, org, via in self._spellings(entity, follows=not is_version):
                 if (name, org) in done or (name, None) in done:
                     continue
                 done.add((name, org))
@@ -387,12 +446,15 @@ class Graph:
         for step in self._steps(crossed, direction):
             yield step.with_via("spelling")
 
-    def _spellings(self, name: str) -> Iterator[tuple[str, str | None, str]]:
+    def _spellings(
+        self, name: str, *, follows: bool = True
+    ) -> Iterator[tuple[str, str | None, str]]:
         """The name in every organisation's links, each alias in its own, and what is followed."""
         yield name, None, ""
         for org in self.entities.references(name):
             yield from ((x, org, "") for x in self.entities.names(org, name) if x != name)
-        yield from ((other, None, via) for other, via in self.followed(name).items())
+        if follows:
+            yield from ((other, None, via) for other, via in self.followed(name).items())
 
     def _reached(self, step: Step) -> tuple[str, ...]:
         return self.entities.names(step.hop.org, step.far)

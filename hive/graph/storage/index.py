@@ -120,6 +120,7 @@ CREATE INDEX unknown_links_by_origin ON unknown_links (origin, hlc);
 CREATE TABLE invalidations (
     row INTEGER PRIMARY KEY, id BLOB, hlc INT, origin INT, space INT, org INT,
     target BLOB, valid_until INT);
+CREATE INDEX invalidations_by_space ON invalidations (space, hlc);
 CREATE INDEX invalidations_by_target ON invalidations (target, org, space, valid_until, hlc, id);
 CREATE TRIGGER link_added AFTER INSERT ON links
     WHEN EXISTS (SELECT 1 FROM invalidations WHERE target = new.id)
@@ -134,6 +135,7 @@ CREATE TRIGGER invalidation_redirected AFTER UPDATE ON invalidations
 CREATE TABLE names (
     row INT, id BLOB, hlc INT, origin INT, space INT, org INT, name TEXT, entity TEXT);
 CREATE INDEX names_by_row ON names (row);
+CREATE INDEX names_by_space ON names (space, hlc);
 CREATE INDEX names_by_name ON names (name, org, hlc);
 CREATE INDEX names_by_entity ON names (entity, org);
 -- What a delta says about another; see `marks`. A lane is read in descending order of `rank`.
@@ -623,6 +625,19 @@ class GraphIndex:
             if (origin.namespace, origin.author) == (namespace, author):
                 found[Fact(*fields)] = id
         return found
+
+    def has_statements_between(self, namespace: str, after_ms: int, up_to_ms: int) -> bool:
+        """Whether a link, invalidation or entity statement was written there in this time."""
+        tests = (
+            f"EXISTS (SELECT 1 FROM {table} WHERE space = :space AND hlc >= :first AND hlc < :end)"
+            for table in ("links", "invalidations", "names")
+        )
+        values = {
+            "space": self.spaces[namespace],
+            "first": (after_ms + 1) << 16,
+            "end": (up_to_ms + 1) << 16,
+        }
+        return bool(self.db.execute(f"SELECT {' OR '.join(tests)}", values).fetchone()[0])
 
     def has_links_or_marks(self, ids: Iterable[str], terms: Iterable[int] | None) -> bool:
         """Whether there is a link (with one of the `terms`), or a mark or version of a hex id."""

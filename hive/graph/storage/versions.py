@@ -37,6 +37,8 @@ from hive.wire.ids import DIGEST_BYTES, DeltaId
 
 MARKED_COUNT_MAX: Final = 256
 """The most earlier versions of a memory whose marks and sources a read uses."""
+STANCES_PER_LANE: Final = 64
+"""A read also uses the versions with so many disputes, or confirmations, of each organisation."""
 _COLUMNS: Final = ", ".join(Version._fields)
 _STORED: Final = f"body = {BodyState.STORED:d}"
 # The versions that decide a read: those not replaced, and those that a search index would misjudge.
@@ -59,7 +61,7 @@ CREATE TABLE families (number INTEGER PRIMARY KEY, namespace TEXT, org TEXT, is_
 CREATE INDEX flagged_families ON families (namespace) WHERE is_flagged;
 CREATE TABLE family_names (name INT, family INT, PRIMARY KEY (name, family)) WITHOUT ROWID;
 CREATE INDEX names_by_family ON family_names (family);
-CREATE TABLE versions (family INT, row INT, marks INT, {_COLUMNS}, UNIQUE (id));
+CREATE TABLE versions (family INT, row INT, marks INT, has_stance INT, {_COLUMNS}, UNIQUE (id));
 CREATE INDEX versions_by_family ON versions (family, hlc);
 CREATE INDEX versions_by_blinded_id ON versions (substr(blinded_id, 1, 6));
 CREATE INDEX versions_by_row ON versions (row) WHERE {_STORED};
@@ -68,6 +70,7 @@ CREATE INDEX versions_by_author ON versions (family, author, expires_at_ms) WHER
 CREATE INDEX decisive_versions ON versions (family) WHERE {_DECISIVE};
 CREATE INDEX irregular_versions ON versions (family, hlc) WHERE {_IRREGULAR};
 CREATE INDEX marked_versions ON versions (family, marks, hlc) WHERE marks;
+CREATE INDEX versions_with_stances ON versions (family) WHERE has_stance;
 CREATE INDEX cut_off_versions ON versions (id) WHERE is_cut_off;
 CREATE INDEX forgotten_edits ON versions (id) WHERE {_STORED} AND is_forgotten;
 """
@@ -112,6 +115,10 @@ class VersionTable:
     def family_of(self, id: bytes) -> int | None:
         family: int | None = self._value("SELECT family FROM versions WHERE id = ?", id)
         return family
+
+    def families_of(self, ids: Iterable[bytes]) -> list[tuple[bytes, int]]:
+        """Each of the ids that has a family, with its number."""
+        return select_in(self.db, "SELECT id, family FROM versions WHERE id IN {}", set(ids))
 
     def owner(self, family: int) -> tuple[str, str]:
         """Its namespace and organisation."""
@@ -199,11 +206,22 @@ class VersionTable:
         return self._select("WHERE family = ? ORDER BY hlc LIMIT 1", family)
 
     def marked(self, family: int) -> list[Version]:
-        """The versions with marks or sources. No other mark can crowd out an invalidation."""
+        """The versions with marks or sources. No other mark can crowd out an invalidation, and
+        nobody can crowd out another organisation's dispute.
+        """
         order = f"ORDER BY marks DESC, hlc DESC LIMIT {MARKED_COUNT_MAX}"
-        return self._select(
+        found = self._select(
             f"INDEXED BY marked_versions WHERE family = ? AND marks {order}", family
         )
+        if len(found) < MARKED_COUNT_MAX:
+            return found
+        ranked = f"""SELECT v.id, row_number() OVER (
+                PARTITION BY m.lane, m.space ORDER BY m.hlc DESC, m.id DESC) AS place
+            FROM versions v INDEXED BY versions_with_stances CROSS JOIN marks m
+            WHERE v.family = ? AND v.has_stance AND m.kind <= {MarkKind.CONFIRMATION:d}
+            AND m.target IN (lower(hex(v.id)), lower(hex(v.blinded_id)))"""
+        newest = f"SELECT id FROM ({ranked}) WHERE place <= {STANCES_PER_LANE}"
+        return list(dict.fromkeys((*found, *self._select(f"WHERE id IN ({newest})", family))))
 
     def newest(self, family: int, count: int = -1) -> list[Version]:
         """The last `count` versions; by default all."""
@@ -359,7 +377,7 @@ class VersionTable:
         rows = []
         for (held, version), (family, _) in zip(new, joined, strict=True):
             resolved = changed.pop(version.id, version)
-            rows.append((family, held.row, _MARKED * version.has_sources, *_row(resolved)))
+            rows.append((family, held.row, _MARKED * version.has_sources, False, *_row(resolved)))
         insert_rows(self.db, "INSERT INTO versions VALUES {}", rows)
         self._update(changed.values())
         targets = [id.hex() for _, version in new for id in (version.id, version.blinded_id)]
@@ -452,9 +470,14 @@ class VersionTable:
     def _mark(self, id: bytes, kind: int) -> None:
         where = """WHERE id = :id
             OR (substr(blinded_id, 1, 6) = substr(:id, 1, 6) AND blinded_id = :id)"""
-        values = {"id": id, "marks": _INVALIDATED if kind == MarkKind.INVALIDATION else _MARKED}
+        values = {
+            "id": id,
+            "marks": _INVALIDATED if kind == MarkKind.INVALIDATION else _MARKED,
+            "is_stance": kind <= MarkKind.CONFIRMATION,
+        }
+        changes = "marks = max(marks, :marks), has_stance = max(has_stance, :is_stance)"
         for (family,) in self.db.execute(f"SELECT family FROM versions {where}", values).fetchall():
-            self.db.execute(f"UPDATE versions SET marks = max(marks, :marks) {where}", values)
+            self.db.execute(f"UPDATE versions SET {changes} {where}", values)
             self._touched.add(family)
 
     def _update(self, versions: Iterable[Version]) -> None:

@@ -43,6 +43,7 @@ def graph_answer(
     ]
     names = {entry["name"]: view.suggestion(entry) for entry in result.get("suggestions", ())}
     leads = {
+        "beyond_depth": result.get("beyond_depth"),
         "crowded_out": list(map(view.link, result.get("crowded_out", ()))),
         "other_relations": relations("other_relations"),
         "suggestions": list(names.values()),
@@ -82,6 +83,8 @@ def _notes(result: Result, arguments: Mapping[str, Any]) -> Iterator[str]:
         )
         if not arguments.get("follow"):
             yield "Spellings were joined; follow=true also joins other organisations' aliases."
+    if result.get("beyond_depth") and "depth" in arguments:
+        yield "Links go on beyond this depth: raise it, or use memory_kg_match with + for no limit."
     if len(result.get("suggestions", ())) >= MANY_SUGGESTIONS:
         yield "More names may match."
     if count := result.get("at_other_times"):

@@ -173,6 +173,8 @@ def test_graph_queries_follow_links_across_holders(tmp_path, monkeypatch):
                 del answer["reach"]
                 local = await corp.call(name, **given)
                 local.pop("at_other_times", None)  # holders do not send the links that it counts
+                if "beyond_depth" in answer:  # nor those beyond the depth
+                    assert answer.pop("beyond_depth") in (local.pop("beyond_depth"), None)
                 assert local == answer
 
     run(main)
