@@ -13,6 +13,12 @@ NAMESPACE: Final = f"{COMMONS}/findings"
 FINDING: Final = "Valve nine holds at 12 bar."
 DECISION: Final = "Run the night shift at full pressure."
 SPREAD_S: Final = PATIENCE_S
+FIELDS: Final = ("subject", "relation", "object")
+CHAIN: Final = tuple(
+    dict(zip(FIELDS, fact.split(), strict=True))
+    for fact in ("boiler has_part valve-9", "valve-9 has_part gasket-4", "R-17 recalls gasket-4")
+)
+PATTERNS: Final = ("boiler has_part+ ?part", "?notice recalls ?part")
 
 
 def play(stage: Stage, federation: Federation) -> None:
@@ -48,3 +54,20 @@ def play(stage: Stage, federation: Federation) -> None:
     heard = [each["event"] for each in bell.call("changes", cursor=cursor, **watch)["changes"]]
     require(heard == ["memory", "confirmation", "dispute", "retraction"], f"it heard {heard}")
     stage.good(f'a watch for "valve nine" on {bell.name} heard: {", ".join(heard)}')
+    _ask_pattern(stage, federation)
+
+
+def _ask_pattern(stage: Stage, federation: Federation) -> None:
+    """Each organisation knows one link of the chain, and bell asks for all of it."""
+    links = zip(federation.writers, CHAIN, strict=True)
+    ids = [member.call("link", namespace=NAMESPACE, **link)["id"] for member, link in links]
+    bell = federation.writers[1]
+    with stage.busy("each organisation writes a link"):
+        federation.wait(lambda x: all(map(x.held, ids)), federation.members, "to get it", SPREAD_S)
+    found = bell.call("kg_match", match=PATTERNS, proof=True, prefix=NAMESPACE)
+    is_right = (found["rows"], found["proofs"]) == ([["gasket-4", "R-17"]], [ids])
+    require(is_right, f"the patterns gave {found['rows']}")
+    stage.good(f"bell asks {', '.join(PATTERNS)}: {', '.join(found['rows'][0])}")
+    for link in found["links"]:
+        fact = " ".join(link[field] for field in FIELDS)
+        stage.say(f"  proof {link['id'][:12]}: {fact}, signed by {link['org_name']}")

@@ -31,7 +31,7 @@ BENCHES: Final[dict[str, str]] = {
     "fleet": "Enrol 10^5 or more agents on real nodes, and let all or some write and recall.",
     "flood": "Measure writes and recalls under another organisation's flood, and under overload.",
     "fuzz": "Fuzz a live node with datagrams and frames, and report uncaught errors.",
-    "graph": "Measure link import and graph queries beside recursive SQL in SQLite.",
+    "graph": "Measure link import and graph queries beside SQLite, and patterns beside Ladybug.",
     "governance": "Measure commits to the governance log beside etcd, and leader failover.",
     "holders": "Simulate how fast shared namespaces spread with and without private ones.",
     "ingest": "Measure the checks of single and batched writes against raw signature verification.",

@@ -34,6 +34,7 @@ from .life_cycle.clients import Clients
 from .life_cycle.moves import Moves, check_inventory
 from .life_cycle.operator_steps import OPERATOR_VERBS, OperatorSteps
 from .life_cycle.outboxes import Outboxes
+from .life_cycle.patterns import check_patterns
 from .life_cycle.proofs import check_files, check_proofs
 from .life_cycle.reads import Reader, compare_replicas, is_modelled
 from .life_cycle.settling import SWEEP_S, Settler
@@ -287,6 +288,7 @@ class Runner:
                 return await self._sources.erase_subject(step)
             case "read":
                 await Reader(session, node).check_all()
+                await check_patterns(session, node)
             case "export":
                 await properties.check_agreement(session, node)
             case "bundle":
@@ -409,6 +411,7 @@ class Runner:
         for node in self._nodes:
             await Reader(session, node).check_all()
             await properties.check_agreement(session, node)
+            await check_patterns(session, node)
         await compare_replicas(session)
         self._check_acknowledged()
         for node in world.names:

@@ -8,6 +8,10 @@ A query asks for the first 100 links from each of 200 entities. SQLite has no ri
 provenance. Depth 3 is measured first, with colder caches.
 
 With `--baseline`, a node of that program takes turns with this one, for each batch and each query.
+
+Then 16 pattern queries run on a supply chain with as many links, and in Ladybug if that is
+installed. Both run in this process and return all rows, so these times exclude hive's API. Ladybug
+has one thread, only the readable links, and tables that are prepared for the past.
 """
 
 from __future__ import annotations
@@ -32,6 +36,7 @@ from hive.node import clocks
 from hive.testbed.any_release import connect_any_release
 from hive.wire.randomness import Stream
 
+from ..fixtures.pattern_queries import PatternReport, measure_patterns
 from ..fixtures.program import cpu_s, init_home, peak_resident_bytes, programs, run
 
 PAGE_COUNT: Final = 100
@@ -72,6 +77,7 @@ class GraphReport:
     """CPU times are the node's. They depend less than the others on the machine's load."""
     sqlite_import_cpu_s: float = 0
     baseline_import_cpu_s: float | None = None
+    patterns: PatternReport | None = None
 
     @property
     def goal_met(self) -> bool:
@@ -105,6 +111,7 @@ class GraphReport:
             f"(plain SQLite: {self.sqlite_import_s:.1f} s)\n{table}\n"
             f"node CPU: {self.import_cpu_s:.1f} s to import, {self.query_cpu_ms:.1f} ms a query\n"
             f"peak resident memory of the node: {self.peak_resident_bytes / 1e6:.0f} MB"
+            + (f"\n\n{self.patterns.text()}" if self.patterns else "")
         )
 
 
@@ -161,6 +168,7 @@ def measure(
             query_cpu_ms=1_000 * (cpu_s(pid) - imported_cpu_s) / (2 * len(found) * query_count),
             sqlite_import_cpu_s=sum(imports.cpu_s["sqlite"]),
             baseline_import_cpu_s=import_cpu_s.get("baseline"),
+            patterns=measure_patterns(link_count, folder),
         )
 
 

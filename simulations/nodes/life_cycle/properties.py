@@ -143,6 +143,7 @@ def _other_reads(write: Write) -> Iterator[tuple[str, dict[str, Any]]]:
     for operation in ("kg_query", "kg_timeline", "kg_contradictions"):
         yield operation, entity
     yield "kg_query", {}
+    yield "kg_match", {"match": ["?text likes note", "?text liked ?other"]}  # for its suggestions
     yield "subject_find", {"term": "Mara"}
     yield "subject_export", {"term": "Mara", "allow_broad": True}
     yield "find_paths", {"source": write.text or "note", "target": "note"}
