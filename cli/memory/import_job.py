@@ -27,6 +27,7 @@ from ..common.output import counted, plain
 from ..common.partial_writes import reporting_progress
 from ..common.progress import bar
 from ..common.session import Session
+from .import_sharing import PrivateFiles
 
 if TYPE_CHECKING:
     from hive.client.client import Client
@@ -57,6 +58,11 @@ _OPTIONS: Final = (
         "--yes",
         is_flag=True,
         help="Sync an empty source, end most of one, or end entries of a moved one.",
+    ),
+    click.option(
+        "--moved/--not-moved",
+        default=None,
+        help="Whether a folder continues a missing one that it resembles.  [default: ask]",
     ),
     click.option("--again", is_flag=True, help="Also import entries that have erased text."),
     click.option(
@@ -182,6 +188,7 @@ class Job:
     yes: bool = False
     url: str | None = None
     gitignore: bool | None = None
+    moved: bool | None = None
     accept_new: bool = False
     skip_invalid: bool = False
     delimiter: str | None = None
@@ -306,6 +313,8 @@ class Job:
             return files, others
         kept = set()
         if destinations and not self.gitignore:
+            # A shared folder must not take along an ignored file that was imported privately.
+            stored -= PrivateFiles(destinations, stored).files
             kept = set(filter(destinations.follows_ignored, stored))
         left_out = ignored - kept
         self._excluded = list(left_out if self.gitignore else left_out & stored)
@@ -341,10 +350,25 @@ class Job:
             paths,
             namespace=self.namespace,
             agent=self.agent,
+            is_moved=self._is_moved,
             location_of=self.location_of if self.source else lambda file: "",
             encoding=encoding,
             graphs=graphs or (),
         )
+
+    def _is_moved(self) -> bool:
+        """Asks once. `--yes` does not answer, because neither answer is the usual one."""
+        if self.moved is None:
+            doubt = f"{self._folder} resembles a folder that was imported and is now missing"
+            if not self.session.can_ask:
+                raise StateError(
+                    f"{doubt}; nothing was changed",
+                    hint="add `--moved` if it is that folder, so that its edits replace the old "
+                    "entries; or add `--not-moved` to import it beside them",
+                )
+            question = f"{doubt}. Is it that folder, so that its edits replace the old entries?"
+            self.moved = click.confirm(plain(question), default=None, err=True)
+        return self.moved
 
     @cached_property
     def _checkouts(self) -> Checkouts:
@@ -365,6 +389,7 @@ class Job:
             machine=f"{os.uname().nodename}:{self.session.home.resolve()}",
             skips_ignored=self._skips_ignored,
             checkouts=self._checkouts,
+            is_moved=self.moved,
         )
 
     def name_of(self, file: Path) -> str:
@@ -435,7 +460,13 @@ class Job:
                 missing["command"] = self._ending_command(missing, has_only_links)
         doubt = "" if self.yes else self._doubt(importers.values())
         self._review_unchecked(importers.values())
+        private = PrivateFiles(destinations, present)
+        is_outdated = any(importer.preview.counts().outdated for importer in importers.values())
+        notices = private.choose(is_sync=self.sync, is_outdated=is_outdated and not self.keep_old)
+        self.session.warn({"warnings": notices})
         if self.dry_run:
+            if private.files:
+                self.session.say(f"This would share {counted(len(private.files), 'private file')}.")
             return _previewed(outcome, doubt)
         if doubt and not self.session.can_ask:
             hint = "check it with `--dry-run`, and pass `--yes` if that is intended"
@@ -454,6 +485,7 @@ class Job:
                 reports.append(importer.run(advance))
                 if self.may_skip_files and not self.keep_old:
                     importer.note_fingerprints()
+        private.share(self.session)
         return outcome._replace(report=_total(reports))
 
     def _involves_projects(
@@ -564,6 +596,7 @@ class Job:
                 keep_old=self.keep_old,
                 sync=self.sync,
                 key=self.key,
+                is_by_default=not self.namespace,
                 scope=scope.with_moves(moves.get(namespace, {})),
             )
             for namespace, part in parts.items()

@@ -138,7 +138,7 @@ def _run(
     from hive.importers.patience import with_patience
 
     if job.dry_run and not (job.has_node or typed_flags("--namespace", "--agent", "--home")):
-        for error in filter(None, (document.date_error for document in documents)):
+        for error in filter(None, (x.doubt or x.date_error for x in documents)):
             raise error
         return Outcome(Report(links=sum(len(document.links) for document in documents)), {}, {})
     with job.connected() as (client, marks):

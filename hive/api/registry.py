@@ -21,6 +21,7 @@ TOPICS: Final = (
     "memories.context",
     "hosts.projects",
     "hosts.capture",
+    "hosts.imports",
     "coordination.claims",
     "credentials.tasks",
     "graph.queries",

@@ -337,6 +337,7 @@ class ImportEntry(TypedDict, total=False):
 class ImportErasedOptions(Place, arguments.ReadOptions, total=False):
     entries: Sequence[ImportEntry]
     versions: Sequence[str]
+    project_terms: bool
 
 
 class ErasedMatch(TypedDict):
@@ -353,6 +354,8 @@ class ErasedMatches(TypedDict):
     has_erasures: bool
     unrecorded: list[str]
     restored_ms: NotRequired[int]
+    has_project_terms: NotRequired[bool]
+    projects: NotRequired[list[str]]
 
 
 class ImportErasedResult(ErasedMatches, results.Warned, total=False):

@@ -24,6 +24,10 @@ OPEN_END: Final = 253_402_300_800_000
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f\ud800-\udfff]")
+DATE_WITH_ZONE: Final = re.compile(
+    r"(\d{4}-\d\d-\d\d|\d{8})(Z|\+\d\d(?::?\d\d)?|-(?:0\d|1[0-2]):[03]0)", re.ASCII
+)
+"""As in XML Schema. `fromisoformat` would take the sign for a "T", and the zone for the time."""
 _YEAR_OR_MONTH: Final = re.compile(r"(\d{4})(-\d\d)?")
 
 
@@ -208,6 +212,8 @@ def parse_time(value: str | int, field: str) -> int:
         text = value.strip().upper()
         if short := _YEAR_OR_MONTH.fullmatch(text):
             text = f"{short[1]}{short[2] or '-01'}-01"
+        elif zoned := DATE_WITH_ZONE.fullmatch(text):
+            text = f"{zoned[1]}T00:00{zoned[2]}"
         try:
             # `fromisoformat` takes any character as the "T", so it would misread Unix times.
             parsed = datetime.fromisoformat("" if text[:9].isdigit() and text[8:] else text)

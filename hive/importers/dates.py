@@ -13,7 +13,7 @@ from functools import cached_property, lru_cache
 from typing import Final, NamedTuple
 
 from hive.errors import ConfigError
-from hive.graph.model import OPEN_END, parse_time
+from hive.graph.model import DATE_WITH_ZONE, OPEN_END, parse_time
 
 MISSING: Final = ("", "-", "null", "none", "n/a", "na", "nan", "nat", "\\n")
 """How databases and spreadsheets write an absent date or number."""
@@ -78,6 +78,12 @@ _YEAR_OR_MONTH: Final = re.compile(
     r"(\d{1,4}|\d{3}#|\d\d##)(?:\.0|-(\d\d|##)(?:-(?:00|##)(?:T00:00:00Z)?)?)?", re.ASCII
 )
 """Also `1998-##-##` (YAGO), `1998-00-00T00:00:00Z` (Wikidata) and `1998.0` (pandas)."""
+_COMPACT: Final = re.compile(
+    r"(?:19|2[01])\d\d(?:\d{10}(?:\.\d+)?Z?|(?:0[1-9]|1[0-2])(?:0[1-9]|[12]\d|3[01])"
+    r"(?:[01]\d|2[0-3])[0-5]\d)",
+    re.ASCII,
+)
+"""`YYYYMMDDhhmmss`, or a valid `YYYYMMDDhhmm`. As milliseconds, they are after 2570 or in 1976."""
 
 
 class AmbiguousDate(ConfigError):
@@ -105,6 +111,8 @@ class DateReader:
         self._order = order
         self._assumes_day_first = assumes_day_first
         self.assumed: AmbiguousDate | None = None
+        self.is_corrected = False
+        """Whether it has read a date that `formats.legacy.MisreadingDateReader` reads otherwise."""
 
     def period(self, value: object, name: str) -> Period | None:
         """None for an absent date; raises `ConfigError` for one that is invalid or ambiguous."""
@@ -112,6 +120,7 @@ class DateReader:
         if text.lower() in (*MISSING, "0", "0.0", "false", "####-##-##"):
             return None
         is_ms = name.lower().endswith("ms") and text.isdecimal() and len(text) < 20
+        text = text if is_ms else self.with_time_separator(text)
         if is_ms or re.fullmatch(r"\d{9,19}(\.\d+)?", text):
             at_ms = round(float(text) * (1 if is_ms or float(text) > SECONDS_MAX else 1_000))
             return Period(parse_time(at_ms, name), at_ms + 1)
@@ -126,7 +135,13 @@ class DateReader:
                 return _year_or_month(found[1], found[2], name)
             at_ms = parse_time(iso, name)
         is_day = at_ms % _DAY_MS == 0 and (":" not in text or text.endswith("T00:00:00Z"))
-        return Period(at_ms, at_ms + (_DAY_MS if is_day else 1))
+        return Period(at_ms, at_ms + (_DAY_MS if is_day or DATE_WITH_ZONE.fullmatch(text) else 1))
+
+    def with_time_separator(self, text: str) -> str:
+        """Keeps a compact timestamp from being read as a Unix time."""
+        is_compact = bool(_COMPACT.fullmatch(text))
+        self.is_corrected |= is_compact or bool(DATE_WITH_ZONE.fullmatch(text))
+        return f"{text[:8]}T{text[8:]}" if is_compact else text
 
     def as_iso(self, text: str, name: str) -> str:
         """The date in ISO 8601, or the same text if it has no known form."""

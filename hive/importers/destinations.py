@@ -23,7 +23,7 @@ from hive.importers.rows.identities import link_row, text_rows
 from hive.importers.rows.locating.moves import MoveFinder
 from hive.importers.rows.locating.renames import file_id
 from hive.importers.rows.locating.sources import Sources
-from hive.importers.rows.notes import possible_rows
+from hive.importers.rows.pieces import possible_rows
 from hive.importers.rows.planning import Row, State
 from hive.importers.scope import Scope
 from hive.memory.projects import Project
@@ -41,6 +41,7 @@ class Destination:
     ) -> None:
         found = client.call("destination", namespace=namespace, agent=agent, confirmed=True)
         self.namespace: str = found["namespace"]
+        self.is_shared_project = bool(found.get("is_shared") and "project_namespaces" in found)
         self.history = History(client, found)
         self.target = target_of(found, self.history, marks)
         self.moves: dict[str, str] = {}
@@ -53,7 +54,8 @@ class Destination:
 class Destinations:
     """`paths` are the files of the import. `location_of` is empty without a source name.
 
-    `graphs` are the files of links, which are read before their sources are known.
+    `graphs` are the files of links, which are read before their sources are known. `is_moved` asks
+    whether a folder continues a missing one that it resembles.
     """
 
     def __init__(
@@ -65,14 +67,16 @@ class Destinations:
         *,
         namespace: str | None,
         agent: str | None,
+        is_moved: Callable[[], bool],
         location_of: Callable[[Path], str] = lambda file: "",
         encoding: str | None = None,
         graphs: Sequence[Document] = (),
     ) -> None:
-        self._client = client
+        self.client = client
         self._marks = marks
         self.scope = scope
         self._agent = agent
+        self._is_moved = is_moved
         self._is_named = bool(namespace)
         self.location_of = location_of
         self._encoding = encoding
@@ -95,7 +99,7 @@ class Destinations:
 
     def _open(self, namespace: str) -> Destination:
         if namespace not in self.all:
-            arguments = self._client, self._marks, self.scope, namespace, self._agent
+            arguments = self.client, self._marks, self.scope, namespace, self._agent
             self.all[namespace] = Destination(*arguments)
         return self.all[namespace]
 
@@ -134,9 +138,9 @@ class Destinations:
         by_path = {hash_path(real_path(path)): path for path in new}
         taken = (hash_path(real_path(path)) for path in others)
         finder = MoveFinder(
-            self._client, at.history, at.sources, self.scope, by_path, taken, rows_of
+            self.client, at.history, at.sources, self.scope, by_path, taken, rows_of
         )
-        if moves := finder.moves():
+        if moves := finder.moves(self._is_moved):
             at.moves = moves
             at.sources = Sources(at.history, at.target, self.scope.with_moves(moves))
 
@@ -152,12 +156,12 @@ class Destinations:
 
     def _private_namespace(self, repository: Repository) -> str:
         """The project's own namespace, unless that is shared and another of its names is not."""
-        view = self._client.call("project", repository=repository.as_argument(), agent=self._agent)
+        view = self.client.call("project", repository=repository.as_argument(), agent=self._agent)
         project = Project.from_result(view)
         names = project.name, *project.other_names, project.name + PRIVATE_SUFFIX
         namespaces = [f"{project.personal}/{name}" for name in names]
         for namespace in namespaces:
-            found = self._client.call("destination", namespace=namespace, agent=self._agent)
+            found = self.client.call("destination", namespace=namespace, agent=self._agent)
             if not (found.get("is_shared") or project.is_closed(namespace)):
                 return namespace
         return namespaces[0]
@@ -210,7 +214,7 @@ class Destinations:
         if not at.history.sources:
             return None
         if at.namespace not in self._trials:
-            changes = Changes(self._client, at.history, at.target, Options(key=key), scope)
+            changes = Changes(self.client, at.history, at.target, Options(key=key), scope)
             self._trials[at.namespace] = changes
         changes = self._trials[at.namespace]
         changes.all.clear()

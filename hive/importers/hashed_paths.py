@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable
+from pathlib import Path
 
+from hive import system
 from hive.store.import_history import hash_name, hash_path
 
 
@@ -25,7 +27,7 @@ class PathFinder:
         parent = hashed.rpartition("/")[0]
         if hashed not in self._paths and parent not in self._listed:
             folder = self.find(parent)
-            if folder is not None and os.path.isdir(f"{folder}/"):
+            if folder is not None and _is_folder(f"{folder}/"):
                 for name in os.listdir(f"{folder}/"):
                     self._paths[f"{parent}/{hash_name(name)}"] = f"{folder}/{name}"
             self._listed.add(parent)
@@ -36,7 +38,8 @@ class PathFinder:
         if not hashed.startswith("/"):  # a named source
             return True
         try:
-            return os.path.exists(self.find(hashed) or "")
+            path = self.find(hashed)
+            return system.exists(Path(path)) if path else False
         except OSError:
             return True
 
@@ -46,6 +49,11 @@ class PathFinder:
         if parent and not self.may_exist(parent):
             return self.split_missing(parent)
         return self._paths.get(parent) or "/", hashed
+
+
+def _is_folder(path: str) -> bool:
+    """Raises `OSError` where `os.path.isdir` would take an unreachable folder for none."""
+    return system.exists(Path(path)) and os.path.isdir(path)
 
 
 def suffixes_of(path: str) -> list[str]:

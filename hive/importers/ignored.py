@@ -16,6 +16,8 @@ from hive.errors import ConfigError
 from hive.node.projects.git import git_environment
 
 _NO_REPOSITORY: Final = b"not a git repository (or any"
+_STALE_OR_NO_REPOSITORY: Final = b"not a git repository"
+"""Also for a `.git` file without its target. The tree around it lists that folder's files."""
 
 
 class _Tree(NamedTuple):
@@ -78,17 +80,18 @@ def _trees(folder: Path, inner: Iterable[Path], stack: ExitStack, only_below: bo
         _git(Path(empty), "init", "--bare", "--quiet")
         trees.append(_Tree(folder, (f"--git-dir={empty}", f"--work-tree={folder}")))
     nested = (path for path in inner if path != root and os.path.exists(path / ".git"))
-    return trees + [_Tree(path) for path in nested if _root_of(path) == path]
+    return trees + [
+        _Tree(path) for path in nested if _root_of(path, _STALE_OR_NO_REPOSITORY) == path
+    ]
 
 
-def _root_of(folder: Path) -> Path | None:
+def _root_of(folder: Path, allowed: bytes = _NO_REPOSITORY) -> Path | None:
     """Only git knows whether a `.git` counts: its search stops at a mount point, for example."""
     if not any(os.path.exists(path / ".git") for path in (folder, *folder.parents)):
         return None
-    done = _git(folder, "rev-parse", "--show-cdup", allowed=_NO_REPOSITORY)
-    if done.returncode:
-        return None
-    return Path(os.path.normpath(folder / os.fsdecode(done.stdout).strip()))
+    done = _git(folder, "rev-parse", "--is-inside-work-tree", "--show-cdup", allowed=allowed)
+    is_inside, _, steps_up = os.fsdecode(done.stdout).partition("\n")
+    return Path(os.path.normpath(folder / steps_up.strip())) if is_inside == "true" else None
 
 
 def _listed(tree: _Tree, folder: Path) -> set[str]:

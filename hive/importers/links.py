@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from itertools import islice
 from pathlib import Path
 from typing import Final
 
@@ -118,6 +117,7 @@ class LinkFile:
             self.notes.add(f"These state one link with different ends, and both are kept: {named}")
         document.note_last_row(self._findings.last_row)
         document.header = self._findings.header
+        document.doubt = self._findings.doubt
         document.origins = self._origins
         document.invalid_triples = self._invalid_triples
         return document
@@ -125,16 +125,6 @@ class LinkFile:
     def check(self) -> int:
         """Validates the whole file and returns its number of links."""
         return sum(1 for _ in self)
-
-    def batches(self) -> Iterator[list[dict[str, object]]]:
-        """The links as arguments for the operation `link_many`."""
-        for batch in self.fact_batches():
-            yield [link_argument(fact) for fact in batch]
-
-    def fact_batches(self) -> Iterator[list[Fact]]:
-        facts = iter(self)
-        while batch := list(islice(facts, BATCH_COUNT)):
-            yield batch
 
     def _rows(self) -> Iterator[Row]:
         first = _FIRST_CHARACTER.search(self._text)

@@ -29,6 +29,7 @@ class Scope:
         machine: str = "",
         skips_ignored: bool = False,
         checkouts: Checkouts | None = None,
+        is_moved: bool | None = None,
     ) -> None:
         self._root = hash_path(root)
         self._path = hash_path(path)
@@ -39,6 +40,8 @@ class Scope:
         self.machine = machine
         self.skips_ignored = skips_ignored
         self.checkouts = checkouts or Checkouts()
+        self.is_moved = is_moved
+        """The user's answer to whether this continues a missing folder; None without one."""
         self.moves: Mapping[str, str] = {}
         """The hashed path that each source of a missing folder now has, by its id."""
 

@@ -172,6 +172,10 @@ class ErasedIndex:
     def has_clues(self) -> bool:
         return bool(self._versions)
 
+    @property
+    def has_terms(self) -> bool:
+        return bool(self._terms)
+
     def hits(self, entry: Passages) -> list[Hit]:
         marks = {self.digests.of(mark): mark for mark in entry.marks}
         return [

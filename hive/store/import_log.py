@@ -41,6 +41,7 @@ ERASED: Final = "erased"
 RECHECK: Final = "recheck"
 REVIEWED: Final = "reviewed"
 MARKS: Final = "marks"
+BY_DEFAULT: Final = "by-default"
 COLUMNS: Final = "columns"
 FILE: Final = "file"
 FINGERPRINT: Final = "fingerprint"
@@ -140,7 +141,7 @@ class ImportLog:
         self.path = home / "imports" / "history.log"
 
     def size_bytes(self) -> int:
-        return self.path.stat().st_size if self.path.exists() else 0
+        return self.path.stat().st_size if system.exists(self.path) else 0
 
     def read(
         self, offset: int = 0, namespace: str = "", gaps: Mapping[int, int] | None = None
@@ -149,7 +150,7 @@ class ImportLog:
 
         It also skips from each offset in `gaps` to its value.
         """
-        if not self.path.exists():
+        if not system.exists(self.path):
             return
         prefix = f"{namespace} ".encode() if namespace else b""
         with self.path.open("rb") as file:
@@ -208,7 +209,7 @@ class ImportLog:
         folder = os.open(self.path.parent, os.O_RDONLY)
         try:
             fcntl.flock(folder, fcntl.LOCK_EX)
-            if not self.path.exists():
+            if not system.exists(self.path):
                 replace_file(self.path, _lines(blocks))
         finally:
             os.close(folder)
@@ -228,7 +229,7 @@ class ImportLog:
 
     def _erase_lines(self, is_erased: Callable[[bytes], bool]) -> None:
         """Overwrites them with spaces, so that readers' offsets stay valid."""
-        if not self.path.exists():
+        if not system.exists(self.path):
             return
         with self.path.open("r+b") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
@@ -247,7 +248,7 @@ def saved_blocks(folder: Path, if_missing: Callable[[], Iterable[Block]]) -> lis
     """
     log = ImportLog(folder)
     log.path = folder / log.path.name
-    found = (block for block, _ in log.read()) if log.path.exists() else if_missing()
+    found = (block for block, _ in log.read()) if system.exists(log.path) else if_missing()
     blocks = list(dict.fromkeys(found))
     contents: dict[str, list[str]] = defaultdict(list)
     for block in blocks:

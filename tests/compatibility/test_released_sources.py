@@ -43,7 +43,7 @@ def test_the_segments_give_the_same_hits_without_a_rebuild(made):
 
 def test_both_kinds_of_history_continue_and_keep_erased_records_out(made):
     for line in IMPORTS:
-        hive(f"{line} --home ann")
+        hive(f"{line} --moved --home ann")  # the files were unpacked into another folder
     assert texts("ann") == made["memories"]
 
     def edit(text):

@@ -85,3 +85,26 @@ def test_only_other_dates_with_dots_settle_one_with_dots():
 def test_front_matter_reads_a_date_with_dots_day_first(parsed):
     (item,) = parsed("a.md", "---\ndate: 01.02.2024\n---\nText").items
     assert format_time(item.created_at_ms) == "2024-02-01T00:00:00Z"
+
+
+@pytest.mark.parametrize(
+    ("text", "time"),
+    [
+        ("20260517103000", "2026-05-17T10:30:00Z"),
+        ("20260517103000.5Z", "2026-05-17T10:30:00.500Z"),
+        (202605171030, "2026-05-17T10:30:00Z"),
+        ("2026-05-17+02:00", "2026-05-16T22:00:00Z"),
+        ("2026-05-17-05:00", "2026-05-17T05:00:00Z"),
+        ("2026-05-17Z", "2026-05-17T00:00:00Z"),
+        ("1779013800000", "2026-05-17T10:30:00Z"),
+        ("946684800000", "2000-01-01T00:00:00Z"),
+        ("2026051710", "2034-03-15T16:08:30Z"),
+    ],
+)
+def test_compact_timestamps_and_zones_after_a_date(text, time):
+    assert read(text) == time
+
+
+def test_an_invalid_compact_timestamp_is_no_unix_time():
+    with pytest.raises(ConfigError, match="not a valid time"):
+        read("20261317103000")

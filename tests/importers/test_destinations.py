@@ -139,3 +139,35 @@ def test_a_shared_project_gets_new_files_in_its_private_namespace(space, new_pro
     text = note("shop/deploy.md")
     run(space.home, "import", "shop")
     assert homes_of(space, text) == [project.namespace]
+
+
+def test_what_was_erased_in_a_project_stays_out_of_the_home_and_a_term_out_of_all(
+    space, new_project, note
+):
+    shop = new_project("shop")
+    new_project("blog")
+    for folder in ("shop", "blog", "downloads"):
+        erased = note(f"{folder}/erased.md", "Udo Kern rests at noon, as")
+        note(f"{folder}/subject.md", "Yorick Plume ordered pumps, as")
+        note(f"{folder}/kept.md")
+    run(space.home, "import", "shop")
+    memories = space.client.memories(prefix=shop.namespace)
+    space.client.forget([memory["id"] for memory in memories if memory["text"] == erased])
+    space.client.call("subject_erase", term="Yorick Plume")
+    assert run(space.home, "import", "downloads")["withheld"] == ["erased.md:1", "subject.md:1"]
+    assert run(space.home, "import", "blog")["withheld"] == ["subject.md:1"]
+    assert space.load("downloads")["withheld"] == []
+
+    grant = {"prefix": "home", "actions": ["remember"]}
+    space.client.agent_issue(name="blind", capabilities=[grant])
+    assert run(space.home, "import", "downloads", "-n", "home", "-a", "blind")["withheld"] == []
+
+
+def test_a_link_that_was_erased_in_a_project_stays_out_of_the_home(space, new_project):
+    project = new_project("shop")
+    write("shop/a.csv", "subject,relation,object\nudo,owes,bank")
+    run(space.home, "kg", "import", "shop/a.csv")
+    links = space.client.call("kg_links", prefix=project.namespace)["links"]
+    space.client.forget([link["id"] for link in links])
+    write("b.csv", "subject,relation,object\nudo,owes,bank\neva,runs,depot")
+    assert run(space.home, "kg", "import", "b.csv")["withheld"] == ["b.csv:2"]

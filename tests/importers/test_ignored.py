@@ -175,3 +175,27 @@ def test_without_git_only_stored_files_are_read(space, shop, tmp_path, monkeypat
     write("shop/new.local.md", "New")
     assert "--no-gitignore" in space.fail("import", "shop")
     assert space.load("shop", None, "--no-gitignore")["imported"] == 1
+
+
+def git(line):
+    person = "-c user.name=Ann -c user.email=ann@example.org"
+    subprocess.run(f"git {person} {line}".split(), check=True, capture_output=True)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("layout", ["bare", "stale"])
+def test_a_bare_clone_or_a_stale_git_file_does_not_stop_an_import(space, layout):
+    write("origin/gate.md", "The gate closes at nine.")
+    write("origin/.gitignore", "build/")
+    for line in ("init -b main", "add .", "commit -m First"):
+        git(f"-C origin {line}")
+    if layout == "bare":
+        git("clone --bare origin shop/.git")
+        git("-C shop worktree add main main")
+        write("shop/main/build/log.md", "This text is ignored.")
+    else:
+        git("clone origin shop")
+        write("shop/build/log.md", "This text is ignored.")
+        write("shop/build/.git", f"gitdir: {Path('deleted').absolute()}")
+    space.load("shop")
+    assert space.texts() == ["The gate closes at nine."]

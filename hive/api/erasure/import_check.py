@@ -38,6 +38,7 @@ from hive.store.erased_passages import (
     Hit,
     are_other_cells,
 )
+from hive.store.import_log import ImportLog
 from hive.trust.capability import RECALL
 from hive.wire.ids import DeltaId
 
@@ -77,6 +78,15 @@ class ErasedMatches(TypedDict):
     restored_ms: NotRequired[
         Annotated[int, "For a call without entries or versions: when a restore lost digests here."]
     ]
+    has_project_terms: NotRequired[
+        Annotated[bool, "For such a call: whether `project_terms` can find anything."]
+    ]
+    projects: NotRequired[
+        Annotated[
+            list[str],
+            "For such a call in the home's namespace: the projects whose erasures apply too.",
+        ]
+    ]
 
 
 class _TextHit(NamedTuple):
@@ -94,6 +104,9 @@ async def import_erased(
     namespace: Namespace = None,
     entries: Annotated[Sequence[ImportEntry], Range(0, ENTRY_COUNT_MAX)] = (),
     versions: VersionIds = (),
+    project_terms: Annotated[
+        bool, "In the home's namespace or a project: also look for the terms of all the others."
+    ] = False,
 ) -> ErasedMatches:
     """Report which entries have all of an erased version, or the term of an erased subject."""
     name = readable_namespace(call, namespace)
@@ -102,12 +115,19 @@ async def import_erased(
     if not call.caller.is_operator:  # the operator also imports for agents that may not read
         names = list(filter(call.may_read, names))
     indexes = await call.node.kinds.erasures.indexes(names)
+    is_summary = not (entries or versions)
+    others = await _project_terms(call, name, names) if project_terms or is_summary else []
     text_hits: list[_TextHit] = []
 
     def matches_at(position: int) -> list[ErasedMatch]:
-        return list(_matches(call, indexes, position, entries[position], text_hits))
+        entry = entries[position]
+        since = _stored_header(call, entry["stored_as"]) if "stored_as" in entry else None
+        if "stored_as" in entry and since is None:
+            return []
+        terms = _term_matches([*indexes, *others], position, entry, since)
+        return [*terms, *_text_matches(call, indexes, position, entry, since, text_hits)]
 
-    found = await paced_map(matches_at, range(len(entries) if indexes else 0))
+    found = await paced_map(matches_at, range(len(entries) if indexes or others else 0))
     if text_hits:
         need = Need(names, lambda lane: lane.org == call.node.own.org)
         await call.node.graph.read_always(partial(_add_holders, call, names, text_hits), need=need)
@@ -118,9 +138,43 @@ async def import_erased(
     ]
     matches = list(chain.from_iterable(found))
     result = ErasedMatches(matches=matches, has_erasures=bool(indexes), unrecorded=unrecorded)
-    if not (entries or versions) and (gap := await _gap_in(call, names, indexes)):
+    if is_summary and (gap := await _gap_in(call, names, indexes)):
         result["restored_ms"] = gap.restored_ms
+    if is_summary and others:
+        result["has_project_terms"] = True
+    if is_summary and name == call.node.settings.namespace:
+        result["projects"] = await _projects_with_history(call)
     return result
+
+
+async def _project_terms(call: Call, name: str, known: Sequence[str]) -> list[ErasedIndex]:
+    """The erased subjects of the home and of its projects, if `name` is one of those."""
+    home = call.node.settings.namespace
+    if not (name == home or projects.is_in_project(call, name)):
+        return []
+    erasures = call.node.kinds.erasures
+    others = [
+        other
+        for other in sorted((await erasures.namespaces()).difference(known))
+        if (other == home or projects.is_in_project(call, other)) and call.may_read(other)
+    ]
+    return [index for index in await erasures.indexes(others) if index.has_terms]
+
+
+async def _projects_with_history(call: Call) -> list[str]:
+    """The readable namespaces of projects that have erasures or imports.
+
+    An erased link leaves no digests, so only the history of its import knows it. The operator gets
+    one name for each set of counterparts, because its calls cover them all.
+    """
+    node = call.node
+    imported = await call.shared.imports.namespaces(ImportLog(node.home.path))
+    found = {}
+    for name in sorted(imported | await node.kinds.erasures.namespaces()):
+        if projects.is_in_project(call, name) and call.may_read(name):
+            present = projects.names_in_project(call, name)[0]
+            found[present if call.caller.is_operator else name] = name
+    return list(found.values())
 
 
 async def _gap_in(call: Call, names: Sequence[str], indexes: Sequence[ErasedIndex]) -> Gap | None:
@@ -136,27 +190,23 @@ async def _gap_in(call: Call, names: Sequence[str], indexes: Sequence[ErasedInde
     return gap if await trio.to_thread.run_sync(has_lost_digests, *terms) else None
 
 
-def _matches(
-    call: Call,
-    indexes: Sequence[ErasedIndex],
-    position: int,
-    entry: ImportEntry,
-    text_hits: list[_TextHit],
-) -> Iterator[ErasedMatch]:
-    """Appends the matches of texts to `text_hits` too, which still lack their holders."""
-    content = Content(
+def _content_of(entry: ImportEntry) -> Content:
+    return Content(
         entry.get("text", ""),
         entry.get("source", ""),
         title=entry.get("title", ""),
         metadata=entry.get("metadata", ""),
     )
+
+
+def _term_matches(
+    indexes: Sequence[ErasedIndex], position: int, entry: ImportEntry, since: Header | None
+) -> Iterator[ErasedMatch]:
+    content = _content_of(entry)
     source = source_name(content) or content.source
     stem = splitext(source_name(content))[0]  # ".md" is no part of an email address
     names = (source, stem, *entry.get("names", ()))
     strings = (content.text, content.title, content.metadata, *names)
-    since = _stored_header(call, entry["stored_as"]) if "stored_as" in entry else None
-    if "stored_as" in entry and since is None:
-        return
     for index in indexes:
         for digest in index.terms_in("\0".join(strings)):
             if since and index.term_dates_ms.get(digest, 0) <= first_signed_ms(since):
@@ -165,6 +215,18 @@ def _matches(
             if digest in index.term_dates_ms:
                 match["erased_ms"] = index.term_dates_ms[digest]
             yield match
+
+
+def _text_matches(
+    call: Call,
+    indexes: Sequence[ErasedIndex],
+    position: int,
+    entry: ImportEntry,
+    since: Header | None,
+    text_hits: list[_TextHit],
+) -> Iterator[ErasedMatch]:
+    """Appends the matches of texts to `text_hits` too, which still lack their holders."""
+    content = _content_of(entry)
     if not (content.text and any(index.has_clues for index in indexes)):
         return
     passages = Passages(content)

@@ -22,6 +22,7 @@ from hive.trust.capability import covers_namespace
 
 EXAMPLE_COUNT: Final = 5
 EXAMPLE_LENGTH: Final = 70
+FILE_COUNT_MAX: Final = 50
 
 
 class Preview(TypedDict):
@@ -52,6 +53,7 @@ async def preview_of(
             "they are: see `hive policy show`."
         )
     name_credentials(call, plan)
+    _name_private_files(call, plan, layout.home)
     return Preview(
         present=dict(Counter(held.delta.header.namespace for held in present)),
         relocated=dict(Counter(held.delta.header.namespace for held in memories)),
@@ -70,6 +72,21 @@ def name_credentials(call: Call, plan: Plan) -> None:
     ]
     if rest := [held.delta.id.hex()[:12] for held in plan.with_credentials[NAMED_COUNT_MAX:]]:
         call.warnings.append(f"These stay behind for a credential too: {', '.join(rest)}.")
+
+
+def _name_private_files(call: Call, plan: Plan, namespace: str) -> None:
+    if not plan.private_files:
+        return
+    names = sorted(plan.private_files)[:FILE_COUNT_MAX]
+    for held in map(plan.private_files.__getitem__, names):
+        call.disclose(held.delta.header.namespace, [held.delta.id])
+    surplus = len(plan.private_files) - len(names)
+    more = f" and {surplus:,} more" if surplus else ""
+    call.warnings.append(
+        "These files stay private, because they were imported without a namespace: "
+        f"{', '.join(names)}{more}. To share a file or a folder afterwards, run "
+        f"`hive import PATH --namespace {namespace}`."
+    )
 
 
 def _is_refused_by_policy(call: Call, namespace: str) -> bool:

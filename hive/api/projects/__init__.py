@@ -5,7 +5,7 @@ another namespace under new ids, so one memory can have several *copies*. A hand
 when or why. It asks these questions:
 
 - Which namespaces does a name stand for? `project_named`, `present_name`, `names_in_project`,
-  `statement_namespace`, `describe` and `exists`.
+  `is_in_project`, `statement_namespace`, `describe` and `exists`.
 - Where is this memory now? `find`, `to_change`, `follow_key`, `has_current_value` and `history`.
 - Which entries are copies? `has_copies`, `hidden_copies`, `is_hidden_copy` and `other_copies`.
 
@@ -24,6 +24,7 @@ from hive.api.projects.following import find, follow_key, has_current_value, his
 from hive.api.projects.namespaces import (
     describe,
     exists,
+    is_in_project,
     names_in_project,
     present_name,
     project_named,
@@ -41,6 +42,7 @@ __all__ = [
     "hidden_copies",
     "history",
     "is_hidden_copy",
+    "is_in_project",
     "names_in_project",
     "other_copies",
     "present_name",

@@ -55,6 +55,10 @@ def names_in_project(call: Call, namespace: str) -> list[str]:
     return list(_counterparts(call, namespace)) or [namespace]
 
 
+def is_in_project(call: Call, namespace: str) -> bool:
+    return bool(_counterparts(call, namespace))
+
+
 def project_named(call: Call, name: str) -> Project:
     """The caller's project. An agent without rights in a shared one keeps to its own namespace."""
     own = Project(call.default_namespace, name)

@@ -106,6 +106,7 @@ class Findings:
         self.notes: set[str] = set()
         self.last_row: LastRow | None = None
         self.header: Header | None = None
+        self.doubt: ConfigError | None = None
 
 
 @lru_cache(maxsize=2**16)
@@ -130,6 +131,12 @@ def has_own_names(keys: Sequence[str]) -> bool:
 @lru_cache(maxsize=256)
 def is_end_name(key: str) -> bool:
     return any(normalised_key(key) in ends for ends in _END_NAMES)
+
+
+def is_header(cells: Sequence[str]) -> bool:
+    """Whether a row has two known column names. A single letter is as likely an entity."""
+    names = {name for name in map(normalised_key, cells) if len(name) > 1}
+    return sum(is_end_name(x) or x in _OWN_NAMES or x in _RELATION_NAMES for x in names) > 1
 
 
 def edge_pairs(

@@ -17,6 +17,7 @@ from hive.importers.edges.columns import (
     edge_pairs,
     end_names,
     has_own_names,
+    is_header,
 )
 from hive.importers.edges.headerless import infer_columns, parse_attributes, split_attributes
 from hive.importers.edges.nodes import Nodes, node_names, with_names
@@ -36,7 +37,16 @@ def find_table(name: str, text: str, reading: Reading) -> Table | None:
     """None unless a header, or the user, names both ends of an edge."""
     if reading.columns and not end_names(reading.columns):
         raise ConfigError(f"{name}: --columns does not name the ends of a link", hint=FIELDS_HINT)
-    return delimited.find_table(name, text, reading, _header)
+    table = delimited.find_table(name, text, reading, _header)
+    if table and not table.header.line and (line := _header_line(table)):
+        return table._replace(header=table.header._replace(line=line))
+    return table
+
+
+def _header_line(table: Table) -> int:
+    """The line of a first row that has column names, but not those of both ends; or else 0."""
+    rows = (row for row in table.rows() if not _COMMENT.match(table.delimiter.join(row.cells)))
+    return next((row.line for row in islice(rows, 1) if is_header(row.cells)), 0)
 
 
 def _header(rows: Sequence[headers.Row]) -> headers.Row | None:
@@ -68,6 +78,11 @@ def list_rows(name: str, text: str, reading: Reading, findings: Findings) -> Ite
     table = Table(name, text, delimiter, is_quoted, headers.Row(line, columns, len(columns)))
     if line:
         return table_rows(table, findings)
+    if line := _header_line(table):
+        findings.doubt = ConfigError(
+            f"{name}, line {line}: the header does not name both ends of a link",
+            hint=f"say what each column has, as in `--columns '{','.join(columns)}'`",
+        )
     findings.notes.add(
         f"The file has no header, so every line is read as: {', '.join(columns)}. "
         "If that is wrong, name the columns with `--columns`."

@@ -2,13 +2,16 @@
 
 People write it by hand, so two rules differ from YAML. A `#` directly before a word is text, as in
 `PR #526`, and a repeated key has the list of its values.
+
+As in a table's column, a key's numbers stay text if two spellings in one source would become the
+same number, such as the versions `1.1` and `1.10`.
 """
 
 from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
@@ -34,6 +37,9 @@ _KEY: Final = re.compile(r"[^:]+:(?: |$)")
 _HASH_IN_TEXT: Final = re.compile(r"(?<=[^\s\"'\]}])([ \t]*)#(?=[^\s#])")
 _MASKED_HASH: Final = "\U0010fffd"
 """A private-use character that hides a `#` from the YAML parser."""
+_BLOCK: Final = re.compile(r"\s*---[ \t]*[\r\n]+(.*?)[\r\n](?:---|\.\.\.)\s*$", re.S | re.M)
+_NUMBER: Final = re.compile(r"-?[\d.]*\d(?:[eE][-+]\d+)?")
+_NULLS: Final = ("null", "Null", "NULL", "~")
 _YAML_ERRORS: Final = (yaml.YAMLError, RecursionError, ValueError)
 
 
@@ -77,6 +83,7 @@ def _as_list(value: Any) -> list[Any]:
 
 
 def read(document: Document, lines: list[str]) -> FrontMatter:
+    """Warns of front matter that it cannot read."""
     absent = FrontMatter(0, {})
     start = next((at for at, line in enumerate(lines) if line), 0) + 1
     if len(lines) <= start or lines[start - 1] != "---" or not lines[start]:
@@ -84,35 +91,102 @@ def read(document: Document, lines: list[str]) -> FrontMatter:
     end = next((at for at in range(start, len(lines)) if lines[at] in ("---", "...")), 0)
     source = "\n".join(lines[start:end])
     is_legacy = document.reading.rules is Rules.LEGACY
-    unusable = FrontMatter(end + 1, None)
+
+    def unusable(cause: str, result: FrontMatter | None = None) -> FrontMatter:
+        warn_of_text(document, cause)
+        return result or FrontMatter(end + 1, None)
+
+    has_key = bool(_KEY.match(lines[start]))
+    if not end:
+        return unusable("it has no closing `---`", absent) if has_key else absent
     if len(source) > CHARACTERS_MAX:
-        return unusable if _KEY.match(lines[start]) and not is_legacy else absent
-    masked = _HASH_IN_TEXT.sub(rf"\1{_MASKED_HASH}", source)
+        cause = f"it has over {CHARACTERS_MAX:,} characters"
+        return unusable(cause) if has_key and not is_legacy else absent
+    masked = _masked(source)
     try:
         matter = yaml.load(source, yaml.BaseLoader) if is_legacy else yaml.load(masked, _Loader)
-    except _YAML_ERRORS:
-        return unusable
+    except _YAML_ERRORS as error:
+        mark = getattr(error, "problem_mark", None)
+        line = f" in line {start + mark.line + 1}" if mark else ""
+        return unusable(f"it is invalid YAML{line} ({getattr(error, 'problem', None) or error})")
     if not isinstance(matter, dict):
         return absent
     parts = (part for value in matter.values() for part in _as_list(value))
     if sum(len(part) + 1 for part in parts if isinstance(part, str)) > METADATA_BYTES_MAX:
-        return unusable  # aliases have multiplied it
+        return unusable("its values are too large")  # aliases have multiplied it
     values = _fields(document, matter)
     properties = _properties(values["metadata"])
-    values["metadata"] = _typed(values["metadata"])
-    if not _can_be_stored(document, values):
-        return unusable
+    values["metadata"] = _typed(document, values["metadata"])
+    try:
+        Document(document.path, document.name).add("text", **values)
+    except LocalError as error:
+        return unusable(str(error))
     for line in _comment_lines(masked) if "#" in masked and not is_legacy else ():
         document.left_out[f"{document.name}:{start + line + 1}: a comment in front matter"] += 1
     return FrontMatter(end + 1, values, properties)
 
 
-def _can_be_stored(document: Document, values: Mapping[str, Any]) -> bool:
-    try:
-        Document(document.path, document.name).add("text", **values)
-    except LocalError:
-        return False
-    return True
+def warn_of_text(document: Document, cause: str) -> None:
+    document.warnings.append(
+        f"the front matter of {document.name} is imported as text and sets no fields: {cause}"
+    )
+
+
+def _masked(source: str) -> str:
+    return _HASH_IN_TEXT.sub(rf"\1{_MASKED_HASH}", source)
+
+
+def keys_with_synonyms(notes: Iterable[str]) -> set[str]:
+    """The keys that spell one number in two ways. It parses only the notes that may have one."""
+    blocks = (_BLOCK.match(text, 0, 2 * CHARACTERS_MAX) for text in notes)
+    sources = {block[1]: set(_NUMBER.findall(block[1])) for block in blocks if block}
+    suspects = _synonyms(("", text) for texts in sources.values() for text in texts)
+    scalars: list[tuple[str, str]] = []
+    for source, texts in sources.items():
+        if any(("", text) in suspects for text in texts):
+            with suppress(*_YAML_ERRORS):  # `read` reports it
+                matter = yaml.load(_masked(source), _Loader)
+                scalars += _unquoted_in(matter) if matter and _fits(matter) else ()
+    return {key for key, _ in _synonyms(scalars) if key}
+
+
+def _synonyms(scalars: Iterable[tuple[str, str]]) -> set[tuple[str, str]]:
+    """Those whose key has the same number in another spelling."""
+    spellings = defaultdict(set)
+    for key, text in set(scalars):
+        for number in _numbers(text):
+            spellings[key, number].add((key, text))
+    return {scalar for equal in spellings.values() if len(equal) > 1 for scalar in equal}
+
+
+def _unquoted_in(value: Any, key: str = "") -> Iterator[tuple[str, str]]:
+    if isinstance(value, _Unquoted):
+        yield key, value
+    elif isinstance(value, dict):
+        for name, member in value.items():
+            yield from _unquoted_in(member, f"{key}.{name}" if key else name)
+    elif isinstance(value, list):
+        for member in value:
+            yield from _unquoted_in(member, key)
+
+
+def _numbers(text: str) -> list[float]:
+    return [] if "," in text else readings(text, ".")
+
+
+def _without_nulls(document: Document, value: Any) -> Any:
+    """None if nothing is left of a value."""
+    if isinstance(value, _Unquoted) and value in _NULLS and not document.misreads:
+        document.is_corrected = True
+        return None
+    if isinstance(value, str) or not value:
+        return value
+    if isinstance(value, list):
+        return [
+            x for member in value if (x := _without_nulls(document, member)) is not None
+        ] or None
+    members = ((key, _without_nulls(document, member)) for key, member in value.items())
+    return {key: member for key, member in members if member is not None} or None
 
 
 def _comment_lines(source: str) -> list[int]:
@@ -133,11 +207,13 @@ def _fields(document: Document, matter: dict[str, Any]) -> dict[str, Any]:
     for key, value in matter.items():
         name = key.lower()
         is_free = may_replace or name not in values
-        if not all(isinstance(part, str) for part in _as_list(value)):
-            if not _fits([*values["metadata"].values(), value]):
-                document.left_out[f"front matter `{key}`, which is too large or too deep"] += 1
-            elif value:
-                values["metadata"][key] = value
+        is_nested = not all(isinstance(part, str) for part in _as_list(value))
+        if is_nested and not _fits([*values["metadata"].values(), value]):
+            document.left_out[f"front matter `{key}`, which is too large or too deep"] += 1
+        elif (value := _without_nulls(document, value)) is None:
+            continue
+        elif is_nested:
+            values["metadata"].update({key: value} if value else {})
         elif name == "tags" and is_free:
             values["tags"] = _tags(value)
         elif name == "title" and isinstance(value, str) and is_free:
@@ -160,14 +236,17 @@ def _tags(value: Any) -> list[str]:
     return [str(value)]
 
 
-def _typed(value: Any) -> Any:
+def _typed(document: Document, value: Any, key: str = "") -> Any:
     if isinstance(value, dict):
-        return {key: _typed(member) for key, member in value.items()}
+        return {x: _typed(document, value[x], f"{key}.{x}" if key else x) for x in value}
     if isinstance(value, list):
-        return list(map(_typed, value))
+        return [_typed(document, member, key) for member in value]
     if not isinstance(value, _Unquoted):
         return value
-    numbers = [] if "," in value else readings(value, ".")
+    numbers = _numbers(value)
+    if numbers and key in (document.reading.columns or ()):
+        document.left_out[f"numbers in `{key}`, kept as text to tell their spellings apart"] += 1
+        return str(value)
     return numbers[0] if numbers else BOOLEANS.get(value.lower(), str(value))
 
 

@@ -25,7 +25,7 @@ TITLE_COUNT_MAX: Final = 20
 """A row further down is a record, whatever it says."""
 _NUMBERS_SCORE: Final = 1_000
 _UNIT_CHARACTERS_MAX: Final = 5
-_YEAR: Final = re.compile(r"(?:1[5-9]|2[01])\d\d")
+YEAR: Final = re.compile(r"(?:1[5-9]|2[01])\d\d")
 _DIGITS: Final = re.compile(r"-?\d[\d.,]*")
 _WORD_BREAK: Final = re.compile(r"[ _]")
 _COMMON_NAMES: Final = frozenset(
@@ -71,6 +71,11 @@ def _as_typed(row: Row) -> list[str]:
     return [name for part in ",".join(row.cells).split(",") if (name := " ".join(part.split()))]
 
 
+def as_option(row: Row) -> str:
+    """The value of `--columns` that makes this row the header."""
+    return ",".join(_as_typed(row))
+
+
 def likely_header(rows: Sequence[Row], *, is_new: bool) -> Row | None:
     """Unless the source `is_new`, no row that it may have stored is taken for a title."""
     if not any(row.width > 1 for row in rows):
@@ -84,9 +89,9 @@ def likely_header(rows: Sequence[Row], *, is_new: bool) -> Row | None:
     rivals = [x for x in _rivals(rows[:at], row, below) if is_new or _can_head(x, row)]
     if not rivals:
         may_be_title = is_new and below and _is_like_title(row, below[0], below[1:])
-        return _in_doubt(row, below[0], row) if may_be_title else row
-    rival = max(rivals, key=lambda upper: (_word_score(upper, below), len(upper.cells)))
-    lead = name_score(row, below) - _word_score(rival, below)
+        return in_doubt(row, below[0], row) if may_be_title else row
+    rival = max(rivals, key=lambda upper: (word_score(upper, below), len(upper.cells)))
+    lead = name_score(row, below) - word_score(rival, below)
     is_record = _is_record_of(rival, row, below)
     if lead > 0:
         return row
@@ -97,7 +102,7 @@ def likely_header(rows: Sequence[Row], *, is_new: bool) -> Row | None:
     if is_header:
         return rival
     follows_gap = rows[at - 1].line < row.line - 1
-    return _in_doubt(rival, row, row) if is_new and not follows_gap else row
+    return in_doubt(rival, row, row) if is_new and not follows_gap else row
 
 
 def _prose_count(rows: Sequence[Row]) -> int:
@@ -138,20 +143,20 @@ def _is_sparse_title(rows: Sequence[Row]) -> bool:
         return False
     first, second, *below = rows
     has_gaps = sum(map(bool, first.cells[1:])) < sum(map(bool, second.cells[1:]))
-    has_names = name_score(second, below) > 0 and not _word_score(first, below)
+    has_names = name_score(second, below) > 0 and not word_score(first, below)
     return has_gaps and has_names and not _has_repeats(second)
 
 
 def _is_like_title(row: Row, lower: Row, below: Sequence[Row]) -> bool:
     """Whether only the row below it has the signs of a header. Short words there may be units."""
-    if _word_score(row, below) or len(lower.cells) < len(row.cells) or _has_repeats(lower):
+    if word_score(row, below) or len(lower.cells) < len(row.cells) or _has_repeats(lower):
         return False
     has_word = any(len(cell) > _UNIT_CHARACTERS_MAX and cell[0].isalpha() for cell in lower.cells)
     has_one_case = len({cell[:1].islower() for cell in lower.cells}) == 1
     is_alike = has_one_case and not any(map(is_missing, lower.cells))
     if has_word and is_alike and len(below) > 2 and name_score(lower, below) >= _NUMBERS_SCORE:
         return True
-    return 2 * _common_count(lower) > len(lower.cells)
+    return 2 * common_count(lower) > len(lower.cells)
 
 
 def _has_repeats(row: Row) -> bool:
@@ -173,9 +178,9 @@ def _rivals(above: Sequence[Row], row: Row, below: Sequence[Row]) -> list[Row]:
         elif upper.width == 1:
             is_rival = is_prose or is_record or _value_count(row, below) == len(row.cells)
         elif upper.is_spaced and not row.is_spaced:
-            is_rival = _word_score(upper, below) > 0
+            is_rival = word_score(upper, below) > 0
         else:
-            is_rival = sum(map(bool, upper.cells)) > 1 or is_record or _common_count(upper) > 0
+            is_rival = sum(map(bool, upper.cells)) > 1 or is_record or common_count(upper) > 0
         rivals += [upper] * is_rival
     return rivals[::-1]
 
@@ -192,8 +197,8 @@ def _is_record_of(upper: Row, row: Row, below: Sequence[Row]) -> bool:
     return is_uneven or _value_count(row, below) == len(row.cells)  # such as 12,50
 
 
-def _in_doubt(upper: Row, lower: Row, header: Row) -> Row:
-    first, second = (",".join(_as_typed(row)).replace("'", "'\\''") for row in (upper, lower))
+def in_doubt(upper: Row, lower: Row, header: Row) -> Row:
+    first, second = (as_option(row).replace("'", "'\\''") for row in (upper, lower))
     fault = ConfigError(
         f"the header may be line {upper.line} or line {lower.line}",
         hint=f"name all columns: `--columns '{second}'` for line {lower.line}, "
@@ -205,30 +210,30 @@ def _in_doubt(upper: Row, lower: Row, header: Row) -> Row:
 def name_score(row: Row, below: Sequence[Row] = ()) -> int:
     """How clearly a row names the columns of the rows below; 0 if nothing shows it."""
     if _is_record(row, below):
-        return _common_count(row)
+        return common_count(row)
     has_numbers = any(
         not (_DIGITS.match(name) or is_missing(name)) and all(map(_DIGITS.match, cells))
-        for name, cells in _columns(row, below)
+        for name, cells in columns_of(row, below)
     )
-    return _word_score(row, below) + _NUMBERS_SCORE * has_numbers
+    return word_score(row, below) + _NUMBERS_SCORE * has_numbers
 
 
-def _word_score(row: Row, below: Sequence[Row]) -> int:
+def word_score(row: Row, below: Sequence[Row]) -> int:
     """One for each common name, and one for lower case above a column of capitalised cells."""
     is_lower = "".join(row.cells).islower() and any(
         name.islower() and all(cell[0].isupper() for cell in cells)
-        for name, cells in _columns(row, below)
+        for name, cells in columns_of(row, below)
     )
-    return _common_count(row) + is_lower
+    return common_count(row) + is_lower
 
 
-def _common_count(row: Row) -> int:
+def common_count(row: Row) -> int:
     """Also counts a name such as `First name`."""
     words = (_WORD_BREAK.split(cell.casefold()) for cell in row.cells)
     return sum(len(name) <= 2 and name[-1] in _COMMON_NAMES for name in words)
 
 
-def _columns(row: Row, below: Sequence[Row]) -> list[tuple[str, list[str]]]:
+def columns_of(row: Row, below: Sequence[Row]) -> list[tuple[str, list[str]]]:
     """Each cell of the row with the filled ones below it, if there are any."""
     columns: list[list[str]] = [[] for _ in row.cells]
     for lower in below:
@@ -240,7 +245,7 @@ def _columns(row: Row, below: Sequence[Row]) -> list[tuple[str, list[str]]]:
 
 def _is_record(row: Row, below: Sequence[Row]) -> bool:
     """Whether a cell recurs in its column, or is a value like the next. `1,2,3` may be names."""
-    if any(name in cells and not _DIGITS.match(name) for name, cells in _columns(row, below)):
+    if any(name in cells and not _DIGITS.match(name) for name, cells in columns_of(row, below)):
         return True
     numbers = [int(cell) for cell in row.cells if cell.isdecimal() and len(cell) < 10]
     counts_up = len(numbers) > 1 and all(low < high for low, high in pairwise(numbers))
@@ -252,5 +257,5 @@ def _value_count(row: Row, below: Sequence[Row]) -> int:
     return sum(
         _DIGITS.sub("0", cell) == _DIGITS.sub("0", lower)
         for cell, lower in zip(row.cells, (below[0] if below else row).cells, strict=False)
-        if _DIGITS.match(cell) and not _YEAR.fullmatch(cell)
+        if _DIGITS.match(cell) and not YEAR.fullmatch(cell)
     )

@@ -2,6 +2,9 @@
 
 The first import of such a source also reads its file in this way, to find what each row was stored
 as (`hive.importers.rows.rereading`). So nothing here may change.
+
+Later sources may still have misread some dates, and `null` in front matter. A file that has such a
+value is read a second time, with `Document.misreads`.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ from itertools import islice, takewhile
 from typing import Final
 
 from hive.errors import ConfigError
+from hive.graph.model import DATE_WITH_ZONE
 from hive.importers.dates import DateReader
 from hive.importers.formats.delimited import DELIMITERS, Table
 from hive.importers.formats.headers import Row
@@ -28,7 +32,15 @@ _TIME_FORMATS: Final = ("", " %H:%M", " %H:%M:%S", " %I:%M %p", " %I:%M:%S %p")
 _SLASH_DATE: Final = re.compile(r"\b(\d\d?)\\?/(\d\d?)\\?/(\d{4})\b")
 
 
-class LegacyDateReader(DateReader):
+class MisreadingDateReader(DateReader):
+    """Reads a compact timestamp as a Unix time, and a zone after a date as the time of day."""
+
+    def with_time_separator(self, text: str) -> str:
+        zoned = DATE_WITH_ZONE.fullmatch(text)
+        return f"{zoned[1]}T{zoned[2][1:]}" if zoned else text
+
+
+class LegacyDateReader(MisreadingDateReader):
     def as_iso(self, text: str, name: str) -> str:
         if found := _SLASH_DATE.match(text):
             first, second = int(found[1]), int(found[2])

@@ -31,6 +31,7 @@ def read(document: Document, text: str) -> None:
     end, values, properties = front_matter.read(document, lines)
     parts = list(_parts(document, [""] * end + lines[end:]))
     if values and len(parts) * len(str(values)) > document.room:  # each memory repeats them
+        front_matter.warn_of_text(document, "it is too large to repeat in each memory")
         values = None
     is_text = bool(end) and (values is None or not parts)
     values = values or {}

@@ -10,8 +10,10 @@ from itertools import accumulate, compress, islice
 from typing import Any, Final
 
 from hive.api.calls.content import normalised
+from hive.errors import ConfigError
 from hive.importers.formats import delimited, records
 from hive.importers.formats.delimited import Table
+from hive.importers.formats.header_doubts import doubt_about
 from hive.importers.formats.headers import Row, likely_header
 from hive.importers.formats.numbers import NumberColumn
 from hive.importers.formats.summary_rows import SAMPLE_COUNT, summary_warnings, units_line
@@ -41,6 +43,12 @@ def read(document: Document, text: str) -> None:
     table = table or delimited.single_column(document.name, text, reading)
     if any(table.rows()):
         add_rows(document, table)
+    is_inferred = reading.rules is Rules.CURRENT and not reading.columns
+    if is_inferred and document.header and not document.header.text_column:
+        below = [row for row in islice(_below(table), SAMPLE_COUNT) if row.cells]
+        if doubt := doubt_about(table.header, below):
+            message = f"{document.name}:{table.header.line}: {doubt}"
+            document.doubt = ConfigError(message, hint=doubt.hint)
 
 
 def _header(reading: Reading, rows: Sequence[Row]) -> Row | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
@@ -65,6 +65,15 @@ class Change:
         self.released += kept
         self.replaced = [record for record in self.replaced if record not in kept]
         self.ended = [record for record in self.ended if record not in kept]
+
+    def renew(self, known: Sequence[tuple[Row, Record]]) -> None:
+        """Writes known rows as new memories, and leaves their old ones to another source."""
+        old = {record for _, record in known}
+        self.plan.known = [step for step in self.plan.known if step[1] not in old]
+        self.stale = [step for step in self.stale if step[1] not in old]
+        self.plan.added += [(row, None) for row, _ in known]
+        self.admitted |= {row.content for row, record in known if record.admitted_marks}
+        self.released += (record for _, record in known)
 
     @property
     def is_note(self) -> bool:

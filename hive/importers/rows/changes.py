@@ -13,7 +13,7 @@ from typing import Final
 from hive.errors import ConfigError, NotFound, NotPermitted
 from hive.graph.model import Fact
 from hive.importers.digests import link_mark
-from hive.importers.files import has_reading
+from hive.importers.files import FAULTS_SHOWN, has_reading
 from hive.importers.model import (
     Caller,
     Document,
@@ -41,7 +41,8 @@ from hive.importers.rows.identities import (
 from hive.importers.rows.locating.missing import MissingSources
 from hive.importers.rows.locating.renames import file_id, keeps_words
 from hive.importers.rows.locating.sources import Sources
-from hive.importers.rows.notes import choose_pieces, likely_rows, possible_rows, unrecorded_pieces
+from hive.importers.rows.notes import choose_pieces, likely_rows, unrecorded_pieces
+from hive.importers.rows.pieces import possible_rows
 from hive.importers.rows.planning import (
     NO_MARK,
     Action,
@@ -93,7 +94,7 @@ class Changes:
         self.missing = MissingSources(history, self.sources, scope)
         self._link_kind = Kind.LINKS if scope.has_only_links else Kind.LINKS_BESIDE_TEXTS
         self.adoption = Adoption(client, history, target)
-        self.lookups = ErasedLookups(client, target)
+        self.lookups = ErasedLookups(client, target, project_terms=True)
         self.all: list[Change] = []
         self.warnings: list[str] = []
 
@@ -196,11 +197,12 @@ class Changes:
         for source in (*self.sources.vanished(), *self.missing.given_up()):
             self.add_vanished(source)
         self._history.records(*(change.source.id for change in self.all))  # one request for all
+        self._require_headers()
         for change in self.all:
             self.adoption.finish_batches(change.source)
         may_update = not (self._options.keep_old or "supersede" in self._history.denied)
         for change in self.texts:
-            if previous := change.document.previous:
+            for previous in change.document.previous:
                 follow_rows(self._history, change, previous, may_update=may_update)
         shared = SharedRecords(self._history, self.sources, self.texts)
         self._plan_texts(shared, may_update=may_update)
@@ -211,15 +213,34 @@ class Changes:
             self._plan_links(change, erasures)
         for change in self.all:
             self._choose_endings(change)
+            if self._target.is_in_project and change.source.id not in self._history.sources:
+                is_by_default = self._options.is_by_default and not change.document.origins
+                self._history.note_beginning(change.source.id, is_by_default=is_by_default)
             self._history.declare(change.source)
         for change in self.texts:
-            if has_reading(change.document.path):
+            if has_reading(change.document.path) or change.document.reading.columns:
                 self._history.note_reading(change.source.id, change.document.reading)
             if change.document.header:
                 self._require_choice(change)
         self._pair_leftovers()
         shared.release(self.all)
         shared.write_once(self.texts)
+        if self._options.sync:
+            shared.separate()
+
+    def _require_headers(self) -> None:
+        """A source goes on with a doubtful header only if it has had such columns."""
+        doubts = [x.document.doubt for x in self.all if x.document.doubt and not self._was_read(x)]
+        if doubts:
+            hints = [doubt.hint for doubt in doubts[:FAULTS_SHOWN]]
+            if self.scope.real_folder:  # the option would apply to all its tables
+                hints.insert(0, "import each of these files by itself, and then the folder")
+            raise ConfigError("\n".join(map(str, doubts[:FAULTS_SHOWN])), hint="\n".join(hints))
+
+    def _was_read(self, change: Change) -> bool:
+        if change.source.kind.has_links:
+            return change.source.id in self._history.sources
+        return not set(change.columns).isdisjoint(self._history.columns.get(change.source.id, ()))
 
     def _require_settled_dates(self, change: Change) -> None:
         """A source of links that has no recorded reading keeps reading `01.02.2026` day first."""
@@ -257,32 +278,33 @@ class Changes:
     def _erasures(self, changes: Sequence[Change]) -> Erasures:
         read = self._current_items
 
-        def of_home() -> list[Erasures]:
-            if not self._home:
-                return []
-            history, sources, lookups = self._home
-            return [Erasures(history, sources, self.scope, changes, read, lookups)]
+        def inherited() -> list[Erasures]:
+            return [
+                Erasures(history, sources, self.scope, changes, read, lookups)
+                for history, sources, lookups in self._inherited
+            ]
 
         own = self._history, self.sources, self.scope
-        return Erasures(*own, changes, read, self.lookups, inherited=of_home)
-
-    @property
-    def restored_ms(self) -> int:
-        """When a restore last lost the digests of an erasure that applies here; 0 if none did."""
-        return max(self.lookups.restored_ms, self._home[2].restored_ms if self._home else 0)
+        return Erasures(*own, changes, read, self.lookups, inherited)
 
     @cached_property
-    def _home(self) -> tuple[History, Sources, ErasedLookups] | None:
-        """A project's hosts also read the home's namespace, so what was erased there stays out."""
-        if not self._target.is_in_project:
-            return None
-        try:
-            found = self._client.call("destination", agent=self._target.author)
-            history = History(self._client, found)
-        except ConfigError, NotPermitted:  # a token for the project alone
-            return None
-        home = self._target._replace(namespace=found["namespace"])
-        return history, Sources(history, home, Scope()), ErasedLookups(self._client, home)
+    def restored_ms(self) -> int:
+        """When a restore last lost the digests of an erasure that applies here; 0 if none did."""
+        others = (lookups.restored_ms for _, _, lookups in self._inherited)
+        return max([self.lookups.restored_ms, *others])
+
+    @cached_property
+    def _inherited(self) -> list[tuple[History, Sources, ErasedLookups]]:
+        """A project's hosts also read the home's namespace, so erasures apply both ways."""
+        inherited = []
+        for name in [None] if self._target.is_in_project else self.lookups.projects:
+            with suppress(ConfigError, NotPermitted):  # a token for the project alone
+                found = self._client.call("destination", namespace=name, agent=self._target.author)
+                history = History(self._client, found)
+                other = self._target._replace(namespace=found["namespace"])
+                lookups = ErasedLookups(self._client, other)
+                inherited.append((history, Sources(history, other, Scope()), lookups))
+        return inherited
 
     def _plan_texts(self, shared: SharedRecords, *, may_update: bool) -> None:
         history = self._history
@@ -537,7 +559,8 @@ class Changes:
     def is_move_unconfirmed(self, change: Change) -> bool:
         """Whether its folder has moved, so that ending its entries needs the user's consent."""
         id = change.source.id
-        return id in self.scope.moves or self._history.placement(id).is_move_unconfirmed
+        has_moved = id in self.scope.moves or self._history.placement(id).is_move_unconfirmed
+        return has_moved and not self.scope.is_moved
 
     def note_placement(self, change: Change) -> None:
         id = change.source.id

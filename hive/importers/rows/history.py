@@ -19,7 +19,8 @@
     home     the default agent of this home or of a standby
     machine  a machine that has imported a source's path, and whether it synced it (`missing`)
     placement  how a source's file relates to git and to a moved folder (`Placement`)
-    project  a project to which an import without a namespace has sent files (`destinations`)
+    project  a project to which an import without a namespace has sent files, and since when
+    by-default  whether a source in a project began without a namespace, and so stays private
     fingerprint  what lets the next import skip an unchanged file (`unchanged`)
 
 The events and ids of a source are fetched when they are first needed (`hive.store.import_index`).
@@ -50,6 +51,7 @@ from hive.importers.rows.planning import Event, Loss, Record, State, join_record
 from hive.memory.namespaces import is_namespace
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
+    BY_DEFAULT,
     COLUMNS,
     EARLIER,
     ERASED,
@@ -531,7 +533,10 @@ class History:
 
     def note_project(self, name: str) -> None:
         if name not in self.projects:
-            self._add(PROJECT, name)
+            self._add(PROJECT, name, self.now_ms)
+
+    def note_beginning(self, source: str, *, is_by_default: bool) -> None:
+        self._add(BY_DEFAULT, source, is_by_default)
 
     def note_earlier_rows(self, pairs: Sequence[tuple[str, str]]) -> None:
         for some in batched(pairs, EARLIER_PAIR_COUNT_MAX):

@@ -10,43 +10,30 @@ from hive.importers.rows.change import Change
 from hive.importers.rows.history import History
 from hive.importers.rows.identities import text_rows
 from hive.importers.rows.locating.sources import Sources
-from hive.importers.rows.pieces import Pieces, Test
+from hive.importers.rows.pieces import Pieces, Test, never, possible_rows
 from hive.importers.rows.planning import Action, Reason, Record, Row, State
 from hive.importers.rows.rereading import same_rows
 from hive.importers.rows.withholding.erasures import Erasures
 from hive.importers.rows.withholding.sketches import passage_of, row_passage
 
 
-def _never(row: Row) -> bool:
-    return False
-
-
-def possible_rows(note: Document, paragraphs: list[Row]) -> list[Row]:
-    """Its paragraphs, and the pieces that a new source would get."""
-    if note.edits is not Edits.DOCUMENT:
-        return paragraphs
-    pieces = Pieces(note, paragraphs, _never)
-    joined = pieces.rows(stays_apart=_never, stays_whole=_never)
-    return list(dict.fromkeys([*paragraphs, *pieces.unjoined(), *joined]))
-
-
 def likely_rows(document: Document, sources: Sources) -> list[Row]:
     """The rows that a file at a new path had if it was imported from another one."""
-    if document.edits is not Edits.DOCUMENT:
-        return text_rows(document.previous or document, ())[0]
+    if document.edits is not Edits.DOCUMENT and not document.previous:
+        return text_rows(document, ())[0]
 
-    def as_stored(note: Document) -> tuple[int, list[Row]]:
-        paragraphs = text_rows(note, ())[0]
-        had = sources.has_had(possible_rows(note, paragraphs))
+    def as_stored(file: Document) -> tuple[int, list[Row]]:
+        rows = text_rows(file, ())[0]
+        had = sources.has_had(possible_rows(file, rows))
 
         def is_stored(row: Row) -> bool:
             return row.content in had
 
-        rows = Pieces(note, paragraphs, is_stored).rows(stays_apart=is_stored, stays_whole=_never)
+        if file.edits is Edits.DOCUMENT:
+            rows = Pieces(file, rows, is_stored).rows(stays_apart=is_stored, stays_whole=never)
         return sum(map(is_stored, rows)), rows
 
-    readings = map(as_stored, filter(None, (document, document.previous)))
-    return max(readings, key=lambda reading: reading[0])[1]
+    return max(map(as_stored, (document, *document.previous)), key=lambda found: found[0])[1]
 
 
 def _among(records: Sequence[Record]) -> Test:
@@ -68,7 +55,7 @@ def unrecorded_pieces(history: History, change: Change) -> list[Row]:
     records = _records(history, change)
     contents = {record.last.content for record in records}
     pieces = Pieces(change.document, change.rows, _among(records))
-    rows = pieces.rows(stays_apart=_never, stays_whole=_never)
+    rows = pieces.rows(stays_apart=never, stays_whole=never)
     return [row for row in rows if row.content not in contents]
 
 
@@ -101,15 +88,15 @@ class _Note:
         self._records = _records(history, change)
         self._is_stored = is_stored = _among(self._records)
         self._pieces = pieces = Pieces(change.document, change.rows, is_stored)
-        previous = change.document.previous
         self._earlier = [
             (old, row)
-            for old, row in (same_rows(previous, change) if previous else ())
+            for previous in change.document.previous
+            for old, row in same_rows(previous, text_rows(previous, ())[0], change)
             if old.content != row.content and not is_stored(row)
         ]
-        """What a new paragraph was by the legacy rules, under which it may have been erased."""
+        """What a new paragraph was by earlier rules, under which it may have been erased."""
         self._outlines = {row: self._new_part(row) for row in pieces.outlines}
-        joined = pieces.rows(stays_apart=_never, stays_whole=_never)
+        joined = pieces.rows(stays_apart=never, stays_whole=never)
         unjoined = pieces.unjoined()
         self.has_choices = bool(self._earlier) or not joined == unjoined == change.rows
         wholes = (row for row in self._outlines.values() if row)

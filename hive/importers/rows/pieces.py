@@ -16,7 +16,7 @@ from itertools import pairwise
 from typing import Final
 
 from hive.importers.formats.markdown import HEADING_CHARACTERS_MAX
-from hive.importers.model import HEADING_SEPARATOR, Document
+from hive.importers.model import HEADING_SEPARATOR, Document, Edits
 from hive.importers.rows.identities import text_row
 from hive.importers.rows.planning import Row
 from hive.importers.text import PIECE_CHARACTERS
@@ -119,6 +119,19 @@ class Pieces:
         text = f"{lead_in.item.text}\n{second}"
         source = lead_in.item.source
         return self._row(lead_in, text, source, (first, second)) if _fits(text) else None
+
+
+def never(row: Row) -> bool:
+    return False
+
+
+def possible_rows(note: Document, paragraphs: list[Row]) -> list[Row]:
+    """Its paragraphs, and the pieces that a new source would get."""
+    if note.edits is not Edits.DOCUMENT:
+        return paragraphs
+    pieces = Pieces(note, paragraphs, never)
+    joined = pieces.rows(stays_apart=never, stays_whole=never)
+    return list(dict.fromkeys([*paragraphs, *pieces.unjoined(), *joined]))
 
 
 def _headings(row: Row) -> str:

@@ -12,12 +12,14 @@ import re
 from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
-from hive.importers.model import Document
+from hive.importers.model import Document, Rules
 from hive.importers.rows.change import Change
 from hive.importers.rows.history import History
 from hive.importers.rows.identities import text_rows
+from hive.importers.rows.pieces import possible_rows
 from hive.importers.rows.planning import NO_MARK, Action, Event, Record, Row, State
 from hive.importers.rows.withholding.sketches import sketch_of
 
@@ -30,7 +32,11 @@ def follow_rows(history: History, change: Change, previous: Document, *, may_upd
     for record in history.records(change.source.id):
         if record.state not in (State.ENDED, State.RELEASED):
             records[record.last.content].append(record)
-    change.reread = {row.content for row in text_rows(previous, ())[0]} if change.is_note else set()
+    old_rows = text_rows(previous, ())[0]
+    change.reread.update(row.content for row in old_rows if change.is_note)
+    if previous.reading.rules is not Rules.LEGACY:  # by which no paragraphs were joined
+        old_rows = possible_rows(previous, old_rows)
+        change = replace(change, rows=possible_rows(change.document, change.rows))
     id_counts = Counter(identity for identity, _ in {row[:2] for row in change.rows})
     taken = set(records)
     moved: set[str] = set()
@@ -40,7 +46,7 @@ def follow_rows(history: History, change: Change, previous: Document, *, may_upd
         for content, (*_, record) in records.items()
         if record.state is not State.CURRENT or history.is_changed_in_hive(record)
     }
-    for old, row in same_rows(previous, change, lost):
+    for old, row in same_rows(previous, old_rows, change, lost):
         if row.content in taken:
             continue
         taken.add(row.content)
@@ -71,11 +77,11 @@ def _as_row(record: Record, row: Row) -> Event:
 
 
 def same_rows(
-    previous: Document, change: Change, lost: Container[str] = ()
+    previous: Document, old_rows: Sequence[Row], change: Change, lost: Container[str] = ()
 ) -> Iterator[tuple[Row, Row]]:
     """Pairs of an old and a new row. If a row was several, one with a `lost` content is taken."""
     if previous.records or change.document.records:
-        yield from _on_same_line(previous, change)
+        yield from _on_same_line(previous, old_rows, change)
         return
     starts = sorted({row.item.line for row in change.rows}) if previous.paragraphs else []
 
@@ -85,7 +91,7 @@ def same_rows(
         return row.identity if row.has_id else (row.item.source, row.item.title, row.item.kind)
 
     places: dict[object, tuple[list[Row], list[Row]]] = defaultdict(lambda: ([], []))
-    for old in text_rows(previous, ())[0]:
+    for old in old_rows:
         if not _ONLY_DATA.fullmatch(old.passages[0] if old.passages else ""):
             places[place_of(old)][0].append(old)
     for row in change.rows:
@@ -98,10 +104,12 @@ def same_rows(
             yield from ((gone or olds[min(at, len(olds) - 1)], row) for at, row in enumerate(rows))
 
 
-def _on_same_line(previous: Document, change: Change) -> Iterator[tuple[Row, Row]]:
+def _on_same_line(
+    previous: Document, old_rows: Sequence[Row], change: Change
+) -> Iterator[tuple[Row, Row]]:
     """Quotes may have joined several lines into one row."""
     new = _by_line(change.document, change.rows)
-    for line, old in _by_line(previous, text_rows(previous, ())[0]).items():
+    for line, old in _by_line(previous, old_rows).items():
         cells = (old[0].cells or {}).values() if previous.header else ()
         line_count = 1 + sum(str(cell).count("\n") for cell in cells)
         rows = (row for at in range(line, line + line_count) for row in new.get(at, ()))

@@ -1,7 +1,8 @@
 """Entries that several files state. They are stored once, and end with the last of those files.
 
-That applies to links, to the entries of another product's exports, which have unique ids, and to
-equal texts with the same source, as in a second checkout of a folder.
+That applies to links, and to the entries of exports, which name the same memory in each file. An
+equal text alone makes no entry the same. A history can still have such a memory in two sources, and
+a sync then separates them.
 """
 
 from __future__ import annotations
@@ -42,12 +43,8 @@ class SharedRecords:
         """Gives new rows the memories that other files have for them. Returns whether it did."""
         events = {}
         for row, record in change.plan.added:
-            others = {
-                event.content: event
-                for source, event in (() if row.key else self._by_identity.get(row.identity, ()))
-                if source != change.source.id
-                if event.name == change.hashed_name or _is_independent_of_file(change, row)
-            }
+            holders = self._by_identity.get(row.identity, ()) if _is_exported(change, row) else ()
+            others = {event.content: event for id, event in holders if id != change.source.id}
             if others:
                 event = others.get(row.content) or others.popitem()[1]
                 events[event.id] = event._replace(record=record.last.record if record else "")
@@ -60,12 +57,37 @@ class SharedRecords:
         for change in changes if len(changes) > 1 else ():
             added = []
             for row, record in change.plan.added:
-                is_shared = not (record or row.key) and _is_independent_of_file(change, row)
+                is_shared = not record and _is_exported(change, row)
                 if is_shared and first.setdefault(row.content, row.item) is not row.item:
                     change.repeats.append((row, first[row.content]))
                 else:
                     added.append((row, record))
             change.plan.added = added
+
+    def separate(self) -> None:
+        """Gives an unchanged row its own memory, if another existing file has that memory too.
+
+        One that was changed in hive stays common, because a copy of the row would undo the change.
+        """
+        own = self._sources.own
+        given_up: set[tuple[str, str]] = set()
+        for change in self._texts:
+            common = []
+            for row, record in change.plan.known:
+                if row.key or _is_exported(change, row) or self._history.is_changed_in_hive(record):
+                    continue
+                holders = [
+                    id
+                    for id, event in self._by_identity.get(row.identity, ())
+                    if event.id == record.last.id and event.action != Action.BORROWED
+                    if (id, event.id) not in given_up
+                ]
+                others = (own[id].location for id in holders if id != change.source.id)
+                if change.source.id in holders and any(map(self._sources.finder.may_exist, others)):
+                    given_up.add((change.source.id, record.last.id))
+                    common.append((row, record))
+            if common:
+                change.renew(common)
 
     def release(self, changes: Sequence[Change]) -> None:
         """Keeps the plans from ending or changing what another file still states."""
@@ -135,5 +157,6 @@ def _edited_digests(changes: Sequence[Change]) -> Iterator[str]:
             yield from (key_part(event.identity), event.content, event.erasure_mark)
 
 
-def _is_independent_of_file(change: Change, row: Row) -> bool:
-    return row.has_id or not change.cites_file(row)
+def _is_exported(change: Change, row: Row) -> bool:
+    """Whether it has an id of another product, or is in hive's own export."""
+    return not row.key and (row.has_id or bool(change.document.origins))

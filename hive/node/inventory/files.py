@@ -7,6 +7,8 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path, PurePath
 
+from hive import system
+from hive.errors import StoreError
 from hive.files import inherit_owner, replace_file
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.items import Backup, Item, Move, Restore
@@ -42,17 +44,32 @@ def backing_up_files(home: Path, backup: Path) -> Iterator[None]:
     Single files are read first, so that the backup has every memory that the import history lists.
     A series of files never changes and can be large, so it is copied afterwards.
     """
-    single = (path for each in _backed_up() if "*" not in each for path in home.glob(each))
-    contents = {path.name: path.read_bytes() for path in single}
+    try:
+        single = (home / each for each in _backed_up() if "*" not in each)
+        contents = {path.name: path.read_bytes() for path in single if system.exists(path)}
+        for path in _series(home):
+            path.open("rb").close()
+    except OSError as error:
+        raise StoreError(
+            f"{error.filename} cannot be read: {error.strerror}; no backup was made",
+            hint="check its ownership and permissions",
+        ) from None
     if (history := marks_file(home).name) in contents:
         contents[history] = with_hashed_names(contents[history])
     yield
     for name, content in contents.items():
         replace_file(backup / name, content, mode=0o600)
         inherit_owner(backup / name)
-    for path in (path for each in _backed_up() if "*" in each for path in home.glob(each)):
+    for path in _series(home):
         _copy(path, backup / path.name)
         inherit_owner(backup / path.name)
+
+
+def _series(home: Path) -> Iterator[Path]:
+    """Unlike `Path.glob`, it raises `OSError` for a folder that cannot be read."""
+    for pattern in (PurePath(each) for each in _backed_up() if "*" in each):
+        if system.exists(folder := home / pattern.parent):
+            yield from (path for path in folder.iterdir() if path.match(pattern.name))
 
 
 def restore_missing_files(backup: Path, home: Path) -> None:

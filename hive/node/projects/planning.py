@@ -17,6 +17,7 @@ from hive.memory.credentials import credential_in, texts_in
 from hive.memory.deltas.bodies import Body, Content, InvalidateBody, LinkBody, LinkBodyV2
 from hive.memory.deltas.delta import Header, Kind
 from hive.memory.deltas.log import Head, Held
+from hive.memory.erasure.passages import source_name
 from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.moved import with_new_ends
 from hive.memory.namespaces import is_namespace
@@ -30,6 +31,7 @@ from hive.node.memories.screening import refuses_credentials
 from hive.node.presentation import views
 from hive.node.projects.copies import Copies, CopyFinder, Finding
 from hive.node.projects.layouts import Layout
+from hive.node.projects.private_imports import ImportedMemories, private_memories
 from hive.policy.regions import admits
 from hive.trust.capability import covers_namespace
 from hive.trust.identity.departures import departures
@@ -40,6 +42,7 @@ PROGRAM_STATE: Final = "items of agent frameworks"
 OTHER_PROJECTS: Final = "entries that may be personal or of another project"
 CREDENTIALS: Final = "entries with a credential"
 MARKED_PRIVATE: Final = "imported memories that are marked private"
+IMPORTED_BY_DEFAULT: Final = "memories from files that were imported without a namespace"
 LINKS: Final = "links and entities"
 _SUFFIX: Final = re.compile(r"\.(\d+|private)$")
 
@@ -52,6 +55,8 @@ class Plan:
     """How many entries stay where they are, by a description of them."""
     with_credentials: list[Held] = field(default_factory=list)
     """Those that stay because they contain a credential."""
+    private_files: dict[str, Held] = field(default_factory=dict)
+    """The files that stay because they were imported by default, each with one of its memories."""
 
 
 async def own_heads(node: Finding, roots: Iterable[str]) -> list[Head]:
@@ -88,12 +93,19 @@ def writing_order(held: Held) -> tuple[int, int]:
 
 
 async def plan_relocation(
-    node: Finding, finder: CopyFinder, layout: Layout, sources: Sequence[str], invitee: bytes
+    node: Finding,
+    finder: CopyFinder,
+    layout: Layout,
+    sources: Sequence[str],
+    invitee: bytes,
+    only: ImportedMemories | None = None,
 ) -> Plan:
     """What the project's home lacks of the entries in `sources`.
 
-    `invitee` is a member organisation that is about to gain the home.
+    `invitee` is a member organisation that is about to gain the home. With `only`, the plan has
+    just those memories and the statements about them, although their files were private.
     """
+    private = None if only else await private_memories(node, finder, layout)
     receivers = {*node.facades.access.receivers(layout.home), invitee}
     receivers.difference_update(departures(node.trust))  # a former member can bring nothing
     plan = Plan()
@@ -106,11 +118,18 @@ async def plan_relocation(
             continue
         copies = await finder.of(held)
         seen.update(copies.deltas)
+        if only and not only.includes(copies, _file_name(held)):
+            subjects = subjects_of(views.body_of(held.delta))
+            if arriving.isdisjoint(subjects):
+                continue
         for version in copies.memory.missing_from(layout.in_home(header.namespace)):
             current = copies.deltas[version.id]
             reason = why_it_stays(node, layout, current)
             if not reason and not _is_the_projects(layout, copies):
                 reason = OTHER_PROJECTS
+            if not reason and private and private.includes(copies, _file_name(held)):
+                reason = IMPORTED_BY_DEFAULT
+                plan.private_files.setdefault(_file_name(current), current)
             if reason == CREDENTIALS:
                 plan.with_credentials.append(current)
             if reason:
@@ -119,6 +138,12 @@ async def plan_relocation(
                 plan.entries.append(current)
                 arriving.update(copies.deltas)
     return plan
+
+
+def _file_name(held: Held) -> str:
+    """The file that a memory cites, or else the source that its row gave it."""
+    content = views.content_in(held.delta)
+    return source_name(content) or content.source if content else ""
 
 
 def plan_history(

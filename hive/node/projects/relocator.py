@@ -10,8 +10,8 @@ All work is one idempotent step, the *review* of a memory. It finds the memory's
 A memory is reviewed when this organisation writes to it, when its project's namespaces change, and
 when it is due to expire. That also covers a crash, an outage and a second machine's late write.
 
-Only `relocate` approves a new text for a shared namespace. A private one needs no approval. A late
-invalidation therefore reaches the shared copy of its memory without its reason.
+Only `relocate` and `share_imports` approve a new text for a shared namespace. A private one needs
+no approval. A late invalidation therefore reaches the shared copy of its memory without its reason.
 """
 
 from __future__ import annotations
@@ -44,6 +44,7 @@ from hive.node.projects.copies import Copies, CopyFinder, hint_across_gap
 from hive.node.projects.decision_markers import DecisionMarkers
 from hive.node.projects.former_copies import FormerCopies
 from hive.node.projects.layouts import Layout, layout_of
+from hive.node.projects.private_imports import ImportedMemories
 from hive.node.projects.project_table import ProjectEntry
 from hive.node.projects.returns import Returns
 from hive.node.projects.state import Hidden, RelocationState, connect, placeholder
@@ -243,6 +244,16 @@ class Relocator:
             layout = self.layout_of(entry)
             await self._connect_unlinked(layout)
             plan = await self.plan(layout, is_stop=is_stop, invitee=invitee)
+            self._state.approved.update((held.delta.id, _approval(layout)) for held in plan.entries)
+            await self._save()
+        return plan
+
+    async def share_imports(self, layout: Layout, memories: ImportedMemories) -> planning.Plan:
+        """Approves private imported memories for a shared home. `catch_up` then writes them."""
+        async with self._lock:
+            plan = await planning.plan_relocation(
+                self._node, self.finder([layout]), layout, layout.earlier, b"", only=memories
+            )
             self._state.approved.update((held.delta.id, _approval(layout)) for held in plan.entries)
             await self._save()
         return plan

@@ -48,6 +48,7 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "namesakes": "it lists members, not memories",
     "org_forget": "in the scenario, the partners keep what a former member has shared",
     "project_reconnect": "it only contacts a member, and no address changes in the scenario",
+    "import_share": "it only approves copies, which the relocator writes as after `project_bind`",
     "project_status": "it shows where a project is shared, and no memory",
     "repair": "the scenario damages no disk; `operations` does",
     "retire": "the step `hand-over` makes this call through the world, which does not record it",

@@ -117,7 +117,7 @@ class Host:
 
         def run() -> bool:
             with Marks(marks_file(home)) as marks:
-                destinations = Destinations(client, marks, Scope(), (), **place)
+                destinations = Destinations(client, marks, Scope(), (), is_moved=bool, **place)
                 if unchanged_files(destinations, names, None):
                     return False
                 (document,), _ = read_all(names)

@@ -8,8 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from cli.memory.import_job import Job
-from hive.importers.files import _read_note
-from hive.importers.formats.legacy import LegacyDateReader
+from hive.importers.files import _parse
 from hive.importers.model import Reading, Rules
 from hive.importers.rows.history import History
 from hive.wire.randomness import Stream
@@ -30,13 +29,12 @@ def note(*paragraphs):
 
 @contextmanager
 def legacy_rules():
-    def read(document, text, reader):
+    def read(document, text):
         document.reading = Reading(Rules.LEGACY)
-        document.dates = LegacyDateReader(text)
-        _read_note(document, text, reader)
+        _parse(document, text)
         document.paragraphs = range(0)
 
-    with patch("hive.importers.files._read_note", read):
+    with patch("hive.importers.files._parse", read):
         yield
 
 

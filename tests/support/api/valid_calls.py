@@ -509,6 +509,7 @@ OPERATOR_CALLS = {
     "backup": _backup,
     "repair": {},
     "forget_status": _with("id", _forgotten),
+    "import_share": {"sources": ["notes"], **HERE},
     "outbox_list": PAGE,
     "outbox_retry": {},
     "postgres_detach": {},

@@ -1,11 +1,13 @@
 """Finds where the sources of a folder that is gone now are.
 
-Three things show that a new folder continues a missing one:
+Two facts show that a new folder continues a missing one:
 
-    a clone     a file has the git origin and relative path that a file of a missing checkout had
+    a clone     a file has the git origin and relative path that a file of a missing checkout had.
+                If the history has no origin, the clone has most of the old files, unchanged
     a rename    a file is the same one on disk (`renames.file_id`)
-    a copy      the folder has the old one's name, and most of the old files, perhaps edited.
-                A clone may have any name, if the history has no origin for the old folder
+
+A folder with the old one's name and most of its files, perhaps edited, only resembles it. It may be
+a copy, or another site's handbook, so the user decides.
 
 All the old folder's sources then move, including those whose file was edited or deleted.
 """
@@ -65,22 +67,26 @@ class MoveFinder:
         if not source.author or any(map(self._scope.covers, (source.location, source.path))):
             return False
         machines = self._history.machines[source.id]
-        if machines and machine_of(self._scope, source) not in machines:
+        is_elsewhere = machines and machine_of(self._scope, source) not in machines
+        if is_elsewhere and source.id in self._history.checked:  # unless it came with a backup
             return False
         return not (self._may_exist(_parent(source.path)) or self._may_exist(source.location))
 
-    def moves(self) -> dict[str, str]:
-        """The new path of each source that has moved, by its id."""
+    def moves(self, is_moved: Callable[[], bool]) -> dict[str, str]:
+        """The new path of each source that has moved, by its id. `is_moved` asks the user."""
         moves: dict[str, str] = {}
         tried = set()
         for find in (self._cloned_or_renamed, self._copied) if self._gone else ():
-            for old, new in find():
-                if (old, new) not in tried:
-                    tried.add((old, new))
-                    moves |= self._move(old, new)
+            for old, new, is_fact in find():
+                paths = {} if (old, new) in tried else self._paths_after_move(old, new)
+                tried.add((old, new))
+                if paths and (is_fact or is_moved()):
+                    moves |= paths
+                    self._taken.update(paths.values())
+                    self._gone = [source for source in self._gone if source.id not in paths]
         return moves
 
-    def _move(self, old: str, new: str) -> dict[str, str]:
+    def _paths_after_move(self, old: str, new: str) -> dict[str, str]:
         paths = {x.id: new + x.path.removeprefix(old) for x in self._gone_from(old)}
         paths = {id: path for id, path in paths.items() if self._scope.covers(path)}
         if not self._taken.isdisjoint(paths.values()):  # both folders were imported
@@ -88,26 +94,24 @@ class MoveFinder:
         present_count = sum(path in self._new for path in paths.values())
         if 2 * present_count < len(paths) and any(x.startswith(f"{new}/") for x in self._taken):
             return {}  # another source has only received some of its files
-        self._taken.update(paths.values())
-        self._gone = [source for source in self._gone if source.id not in paths]
         return paths
 
     def _gone_from(self, folder: str) -> list[Source]:
         return [source for source in self._gone if source.path.startswith(f"{folder}/")]
 
-    def _cloned_or_renamed(self) -> Iterator[tuple[str, str]]:
+    def _cloned_or_renamed(self) -> Iterator[tuple[str, str, bool]]:
         by_id = {file_id(file): path for path, file in self._new.items()}
         by_checkout = {self._scope.checkout_of(file): path for path, file in self._new.items()}
         for source in self._gone:
             id = self._history.file_ids.get(source.id)
             if id and _name(by_id.get(id, "")) == _name(source.path):
-                yield self._folders(source.path, by_id[id])
+                yield *self._folders(source.path, by_id[id]), True
         for source in self._gone:
             checkout = self._history.placement(source.id).checkout
             if checkout and checkout in by_checkout:
                 root = source.path.removesuffix(f"/{checkout.partition('/')[2]}")
                 if root != source.path and not self._may_exist(root):
-                    yield self._folders(source.path, by_checkout[checkout])
+                    yield *self._folders(source.path, by_checkout[checkout]), True
 
     def _folders(self, old: str, new: str) -> tuple[str, str]:
         """The highest missing folder that a file's two paths show to have moved, and where to."""
@@ -120,7 +124,7 @@ class MoveFinder:
             new = _parent(new)
         return old, new
 
-    def _copied(self) -> Iterator[tuple[str, str]]:
+    def _copied(self) -> Iterator[tuple[str, str, bool]]:
         root = self._scope.real_folder or _parent(next(iter(self._new), ""))
         counts: Counter[str] = Counter()
         namesakes: dict[str, list[tuple[Source, Path]]] = defaultdict(list)
@@ -136,15 +140,20 @@ class MoveFinder:
             source, file = pairs[0]
             old_origin = self._history.placement(source.id).checkout.partition("/")[0]
             new_origin = self._scope.checkout_of(file).partition("/")[0]
-            is_named_alike = _name(folder) == _name(root)
-            may_be_clone = new_origin and len(pairs) > 1
-            if (old_origin and new_origin) or not (is_named_alike or may_be_clone):
+            if old_origin and new_origin:
                 continue
-            self._history.records(*(source.id for source, _ in pairs))  # one request for all
-            matches = (self._is_version(file, x, may_differ=is_named_alike) for x, file in pairs)
             needed = counts[folder] // 2 + 1
-            if len(list(islice(filter(None, matches), needed))) == needed:
-                yield folder, root
+            if new_origin and len(pairs) > 1 and self._are_versions(pairs, needed, False):
+                yield folder, root, True
+            elif _name(folder) == _name(root) and self._are_versions(pairs, needed, True):
+                yield folder, root, False
+
+    def _are_versions(
+        self, pairs: Sequence[tuple[Source, Path]], count: int, may_differ: bool
+    ) -> bool:
+        self._history.records(*(source.id for source, _ in pairs))  # one request for all
+        matches = (self._is_version(file, x, may_differ=may_differ) for x, file in pairs)
+        return len(list(islice(filter(None, matches), count))) == count
 
     def _is_version(self, file: Path, source: Source, *, may_differ: bool) -> bool:
         """Whether the file has all the source's entries, or else most of them, perhaps edited."""

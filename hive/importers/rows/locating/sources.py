@@ -116,6 +116,7 @@ class Sources:
         path = hash_path(real_path(document.path))
         names = names_of(document)
         contents = {row.content for row in rows}
+        may_be_moved = self._scope.is_moved is not False
         for source in sorted(similar, key=lambda source: not _has_file_name(source, path)):
             if source.id in self._continued:
                 continue
@@ -132,7 +133,7 @@ class Sources:
             keeps_name = any(record.last.name in names for record in records)
             if is_on_standby:
                 is_same = has_most and keeps_name
-            elif not (had <= contents or self._has_left_scope(source)):
+            elif not (self._has_left_scope(source) or (may_be_moved and had <= contents)):
                 is_same = False
             elif source.kind.has_links:  # independent files often state the same links
                 is_same = had <= contents or (has_most and _has_file_name(source, path))

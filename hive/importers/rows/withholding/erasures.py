@@ -127,7 +127,7 @@ class Erasures:
             for change in self._changes.values()
         )
 
-    def withheld(self, change: Change) -> dict[str, Reason]:
+    def withheld(self, change: Change, *, with_expired: bool = True) -> dict[str, Reason]:
         """The first reason for each content. The plan of `change` must withhold nothing yet."""
         reasons: dict[str, Reason] = {}
         if not change.new_rows:
@@ -137,7 +137,7 @@ class Erasures:
         added = [step for step in change.plan.added if step[0].content not in reasons]
         contents = {row.content for row, _ in added}
         for row, reason in self._by_any_record(change, added) if added else ():
-            if row.content in contents:
+            if row.content in contents and (with_expired or reason is not Reason.EXPIRED):
                 reasons.setdefault(row.content, reason)
         for row in self._edited_to_erased_text(change):
             reasons.setdefault(row.content, Reason.SAME_TEXT)
@@ -146,7 +146,7 @@ class Erasures:
         for row in self._by_earlier_text(change):
             reasons.setdefault(row.content, Reason.WHOLE_TEXT)
         for other in self._inherited():
-            reasons = other.withheld(change) | reasons
+            reasons = other.withheld(change, with_expired=False) | reasons
         return change.hidden | reasons
 
     def is_within(self, outline: Row, items: Sequence[Row]) -> bool:

@@ -30,8 +30,9 @@ def entry_of(value: Item | Fact | str, *, is_row: bool = False) -> Entry:
 
 
 class ErasedLookups:
-    def __init__(self, client: Caller, target: Target) -> None:
+    def __init__(self, client: Caller, target: Target, *, project_terms: bool = False) -> None:
         self._client = client
+        self._project_terms = project_terms
         self._place = {"namespace": target.namespace, "agent": target.author}
         self._version_ids: dict[str, list[str]] = {}
 
@@ -48,15 +49,20 @@ class ErasedLookups:
         """When a restore lost the digests of an erasure in this namespace; 0 if none did."""
         return int(self._summary.get("restored_ms", 0))
 
+    @property
+    def projects(self) -> Sequence[str]:
+        """For the home's namespace: those whose erasures apply there too."""
+        return list(self._summary.get("projects", ()))
+
     def matches(self, entries: Sequence[Entry]) -> list[list[Match]]:
         """For each entry."""
         found: list[list[Match]] = [[] for _ in entries]
         start = 0
         batches = batched_by_size(entries, _size_of, BATCH_BYTES_MAX, BATCH_COUNT)
-        for batch in batches if entries and self.has_erasures else ():
-            for match in self._client.call("import_erased", entries=batch, **self._place)[
-                "matches"
-            ]:
+        has_terms = entries and self._project_terms and self._summary.get("has_project_terms")
+        arguments = self._place | ({"project_terms": True} if has_terms else {})
+        for batch in batches if has_terms or (entries and self.has_erasures) else ():
+            for match in self._client.call("import_erased", entries=batch, **arguments)["matches"]:
                 found[start + match["position"]].append(match)
             start += len(batch)
         return found

@@ -91,6 +91,11 @@ class ErasedPassages(Kind):
         if self._node.standbys.digests.members():
             await self._follow_file()
 
+    async def namespaces(self) -> set[str]:
+        """Those in which something may have been erased."""
+        await self._follow_file()
+        return {*self._indexes, *self._unindexed}
+
     async def indexes(self, namespaces: Sequence[str]) -> list[ErasedIndex]:
         """What was erased in these namespaces."""
         await self._follow_file()

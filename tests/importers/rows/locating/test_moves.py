@@ -1,11 +1,16 @@
 """A source whose folder is gone continues where its files now are."""
 
+import os
 import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
+from cli.common.session import Session
+from cli.main import main
+from tests.support.cli.shell import Laptop
 from tests.support.importers.spaces import write
 
 pytestmark = pytest.mark.integration
@@ -51,7 +56,7 @@ def test_an_edited_passage_of_a_moved_folder_gets_a_new_version(space, move, new
     Path("new").mkdir()
     move("old/vault", new)
     write(f"{new}/gate.md", "The gate closes at ten.")
-    done = space.load(imported, None, "--sync")
+    done = space.load(imported, None, "--sync", *["--moved"] * (move is copy_and_delete))
     assert (done["imported"], done["updated"], done["missing_sources"]) == (1, 1, [])
     assert len(space.texts()) == space.load(imported, None, "--sync")["known"] == 3
 
@@ -64,7 +69,11 @@ def test_a_moved_folder_continues_even_if_every_file_has_changed(space, imported
     copy_and_delete("old", "new")
     for name, text in NOTES.items():
         write(f"new/vault/{name}", text.replace(".", " again."))
-    assert space.load(f"new/vault{imported}")["updated"] == len(space.texts()) == count
+    assert (
+        space.load(f"new/vault{imported}", None, "--moved")["updated"]
+        == len(space.texts())
+        == count
+    )
 
 
 @pytest.mark.parametrize("other", ["Patient: Bert\n\nNo allergies.\n\nCall first.", "Unrelated"])
@@ -169,6 +178,57 @@ def test_a_moved_folder_of_links_continues(space, move):
     space.load_links("old/links")
     move("old", "new")
     write("new/links/c.csv", "subject,relation,object\ns,r,d")
-    assert "--yes" in space.fail("kg", "import", "new/links", "--sync")
-    space.load_links("new/links", None, "--sync", "--yes")
+    answer = "--moved" if move is copy_and_delete else "--yes"
+    assert answer in space.fail("kg", "import", "new/links", "--sync")
+    space.load_links("new/links", None, "--sync", answer)
     assert space.objects() == ["a", "b", "d"]
+
+
+@pytest.mark.parametrize("answer", ["--moved", "--not-moved", "y", "n"])
+def test_a_folder_that_resembles_a_missing_one_needs_an_answer(space, answer, monkeypatch):
+    fill("linz/handbook")
+    space.load("linz/handbook")
+    copy_and_delete("linz", "graz")
+    write("graz/handbook/gate.md", "The gate closes at ten.")
+    said = space.fail("import", "graz/handbook", "--sync", "--yes")
+    assert "`--moved`" in said
+    assert "`--not-moved`" in said
+    assert space.texts() == sorted(NOTES.values())
+    if answer in "yn":
+        monkeypatch.setattr(Session, "can_ask", True)
+        words = ["import", "graz/handbook", "-n", space.name, "--home", str(space.home)]
+        assert CliRunner().invoke(main, words, input=answer).exit_code == 0
+    else:
+        space.load("graz/handbook", None, answer)
+    assert space.load("graz/handbook", None, "--sync")["known"] == 3
+    space.client.forget_matching(prefix=space.name, source=str(Path("graz").absolute()))
+    assert space.texts() == ([] if answer in ("--moved", "y") else sorted(NOTES.values()))
+
+
+def test_two_existing_folders_share_no_memory(space):
+    for town in ("linz", "graz"):
+        fill(f"{town}/handbook")
+        assert space.load(f"{town}/handbook")["imported"] == 3
+    space.client.forget_matching(prefix=space.name, source=str(Path("graz").absolute()))
+    assert space.texts() == sorted(NOTES.values())
+
+
+@pytest.mark.parametrize("is_restored", [True, False])
+def test_a_clone_continues_the_checkout_of_another_machine_only_after_a_restore(
+    tmp_path, monkeypatch, is_restored
+):
+    monkeypatch.chdir(tmp_path)
+    laptop = Laptop(tmp_path / "home")
+    laptop.ask("init")
+    fill("one/docs", "shop")
+    laptop.ask("import", "one")
+    if is_restored:
+        laptop.ask("backup", "monday")
+        for folder in ("store", "imports"):
+            shutil.rmtree(laptop.home / folder)
+        laptop.ask("restore", "monday")
+    copy_and_delete("one", "two")
+    write("two/docs/gate.md", "The gate closes at ten.")
+    system, _, *rest = os.uname()
+    monkeypatch.setattr(os, "uname", lambda: os.uname_result((system, "new-laptop", *rest)))
+    assert laptop.ask("import", "two")["updated"] == is_restored

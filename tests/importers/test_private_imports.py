@@ -1,0 +1,132 @@
+"""A file that goes to a project by default stays private until an import shares it."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from cli.main import main
+from hive import connect
+from hive.importers.rows.history import History
+from tests.compatibility.release import Federation
+from tests.support.importers.spaces import run, write
+
+pytestmark = pytest.mark.integration
+SALARIES = "id,text\n1,Dora earns 61000\n2,Max earns 58000\n"
+
+
+@pytest.fixture
+def is_named():
+    return False
+
+
+@pytest.fixture(scope="module")
+def opened(tmp_path_factory):
+    """`hive mcp share` needs a running node."""
+    with Federation(tmp_path_factory.mktemp("private"), {}) as nodes:
+        home = nodes.home("home")
+        run(home, "init", "--listen", "127.0.0.1:0")
+        nodes.start("home")
+        with connect(home) as client:
+            yield home, client
+
+
+class Project:
+    """A new repository in the current folder."""
+
+    def __init__(self, space):
+        subprocess.check_call(["git", "init", "--quiet"])
+        origin = f"https://git.example/{space.name}"
+        subprocess.check_call(["git", "remote", "add", "origin", origin])
+        write(".gitignore", "salaries.csv")
+        write("salaries.csv", SALARIES)
+        self.space = space
+        self.private = run(space.home, "mcp", "share")["namespace"]
+        self.shared = f"commons/{space.name}"
+
+    def type(self, *words):
+        done = CliRunner().invoke(main, [*words, "--home", str(self.space.home)])
+        assert done.exit_code == 0, (done.output, done.exception)
+        return " ".join(done.output.split())
+
+    def share(self):
+        return self.type("mcp", "share", "-n", self.shared, "--yes")
+
+    def shared_texts(self):
+        return sorted(x["text"] for x in self.space.client.memories(prefix=self.shared))
+
+
+@pytest.fixture
+def project(space):
+    return Project(space)
+
+
+def test_the_preview_names_the_file_that_stays_and_its_hint_shares_it(project):
+    write("release.md", "Release on Fridays.")
+    project.type("import", "release.md", "-n", project.private)
+    project.type("import", "salaries.csv")
+    client = project.space.client
+    dora = next(x for x in client.memories(prefix=project.private) if "Dora" in x["text"])
+    client.update(dora["id"], text="Dora earns 62000")
+    said = project.share()
+    assert "without a namespace: salaries.csv." in said
+    assert f"`hive import PATH --namespace {project.shared}`" in said
+    assert project.shared_texts() == ["Release on Fridays."]
+
+    project.type("import", "salaries.csv", "--namespace", project.shared, "--dry-run")
+    assert project.shared_texts() == ["Release on Fridays."]
+    said = project.type("import", "salaries.csv", "--namespace", project.shared)
+    assert "Shared 2 private memories" in said
+    assert project.shared_texts() == ["Dora earns 62000", "Max earns 58000", "Release on Fridays."]
+    project.type("mcp", "share", "--undo", "--yes")
+    assert "salaries.csv" not in project.share()
+
+
+def test_no_later_import_or_sharing_takes_it_along(project):
+    project.share()
+    project.type("import", "salaries.csv")
+    project.type("import", "salaries.csv", "-n", project.private, "--sync")
+    write("salaries.csv", f"{SALARIES}3,Eva earns 70000\n")
+    write("release.md", "Release on Fridays.")
+    project.type("import", ".", "-n", project.shared, "--sync")
+    assert project.shared_texts() == ["Release on Fridays."]
+    assert run(project.space.home, "import", "salaries.csv")["known"] == 2
+    assert "salaries.csv" in project.share()
+    assert project.shared_texts() == ["Release on Fridays."]
+
+
+def test_sharing_a_file_shares_only_that_file_and_nothing_that_was_deleted_from_it(project):
+    write("other.md", "Another private file.")
+    project.type("import", "other.md")
+    project.type("import", "salaries.csv")
+    project.share()
+    project.space.client.remember("A private note.", namespace=project.private)
+    write("salaries.csv", "id,text\n2,Max earns enough\n")
+    assert "add `--sync`" in project.type("import", "salaries.csv", "-n", project.shared)
+    assert project.shared_texts() == []
+    project.type("import", "salaries.csv", "-n", project.shared, "--sync")
+    assert project.shared_texts() == ["Max earns enough"]
+    versions = project.space.client.call("authored", namespace=project.shared)["versions"]
+    assert [version["text"] for version in versions] == ["Max earns enough"]
+
+
+def test_an_interrupted_import_stays_private(project, monkeypatch):
+    def finish(*_):
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr(History, "finish", finish)
+        CliRunner().invoke(main, ["import", "salaries.csv", "--home", str(project.space.home)])
+    assert len(list(project.space.client.memories(prefix=project.private))) == 2
+    assert "salaries.csv" in project.share()
+    assert project.shared_texts() == []
+
+
+def test_an_export_that_returns_to_the_project_is_shared_with_it(project):
+    project.type("import", "salaries.csv")
+    line = '{"text": "Use tabs", "id": "", "namespace": "%s", "author_name": "", "org_name": ""}\n'
+    Path("all.jsonl").write_text(line % project.private)
+    project.type("import", "all.jsonl")
+    project.share()
+    assert project.shared_texts() == ["Use tabs"]
