@@ -35,18 +35,21 @@ class Join:
 
     def run(self) -> Table:
         is_scan = self._near not in self._table.columns
+        triple = self._pattern.triple
+        if is_scan and triple.length_min == triple.length_max == 1 and self._far != self._near:
+            return self._with_every_link()
         if is_scan:
             self._bind_every_start()
         table = self._table
         self._edges.load(table.distinct(self._near))
         # After a scan, each end has its own row. Meeting the other ends would only repeat those.
-        is_exact = is_scan and self._pattern.triple.length_min > 0
+        is_exact = is_scan and triple.length_min > 0
         others = {} if is_exact else self._other_ends()
         targets = self._targets(others)
         starts = self._starts(targets, others)
         is_bound = self._far in table.columns
         rows = self._checked(starts) if is_bound else self._extended(starts)
-        if not self._pattern.triple.length_min:
+        if not triple.length_min:
             rows += self._without_links(rows)
             self._may_repeat_rows = True
         columns = table.columns if is_bound else (*table.columns, self._far)
@@ -54,6 +57,16 @@ class Join:
         if self._may_repeat_rows:
             return joined.with_rows(list(joined.first_rows(columns).values()))
         return joined
+
+    def _with_every_link(self) -> Table:
+        table = self._table
+        self._edges.load_all()
+        targets = self._edges.targets
+        table.charge_rows(len(table.rows) * sum(map(len, targets.values())))
+        rows = self._collected(
+            (*row, near, far) for row in table.rows for near in targets for far in targets[near]
+        )
+        return Table((*table.columns, self._near, self._far), rows, self._budget)
 
     def _bind_every_start(self) -> None:
         table = self._table
@@ -115,8 +128,10 @@ class Join:
 
     def _extended(self, starts: list[_Start]) -> list[Row]:
         self._table.charge_rows(sum(len(targets) for _, targets in starts))
+        return self._collected((*row, target) for row, targets in starts for target in targets)
+
+    def _collected(self, made: Iterator[Row]) -> list[Row]:
         rows: list[Row] = []
-        made = (row + (target,) for row, targets in starts for target in targets)  # noqa: RUF005 (faster)
         while batch := list(islice(made, PAUSE_STEP_COUNT)):
             rows += batch
             self._budget.note_work(len(batch))

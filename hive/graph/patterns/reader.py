@@ -146,9 +146,9 @@ class LinkReader(View):
     def with_namings(self, names: Iterable[str]) -> set[str]:
         asked = list(names) if self.has_names else []
         if self._checked is not None:
-            new = [name for name in asked if name not in self._checked]
-            self._checked.update(new)
-            if len(self._checked) <= self._naming_count:
+            if len(self._checked) + len(asked) <= self._naming_count:
+                new = [name for name in asked if name not in self._checked]
+                self._checked.update(new)
                 for batch in self.budget.paced(new):
                     self._named |= super().with_namings(batch)
             else:
