@@ -12,11 +12,11 @@ from hive.api.calls.times import time_of
 from hive.api.graph.arguments import node_name
 from hive.api.graph.queries import with_namespaces
 from hive.api.graph.signers import signed_by
-from hive.api.memories.scoping import resolve_aliases
 from hive.errors import ConfigError
 from hive.graph.model import Scope
 from hive.graph.patterns.plan import PATTERN_COUNT_MAX, Pattern
 from hive.graph.patterns.syntax import Term, parse_pattern
+from hive.node.namespace_aliases import real_namespace
 
 
 class LinkPattern(TypedDict, total=False):
@@ -131,9 +131,7 @@ class PatternReader:
     def _prefix(self, place: str, given: str) -> str:
         call = self._call
         require_namespace(given)
-        named = {"prefix": given}
-        resolve_aliases(call.node, named, call.caller.forwarder_settings or call.node.settings)
-        prefix = named["prefix"]
+        prefix = real_namespace(call.node, given, call.caller.forwarder_settings)
         if not call.scope.covers(self._defaults.prefix, prefix):
             raise ConfigError(
                 f"{place}: the prefix {given} is outside the request's namespace",
