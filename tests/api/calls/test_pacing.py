@@ -109,5 +109,5 @@ def test_slicing_changes_no_result(content, text, numbers):
         assert trio.run(pacing.from_base64, encoded) == content
         result = {"text": text, "groups": [{"links": numbers}] * 3, "inner": {"text": text}}
         assert json.loads(trio.run(pacing.encode_result, result)) == result
-        graph = SimpleNamespace(view=SimpleNamespace(note_work=lambda: None))
+        graph = SimpleNamespace(view=SimpleNamespace(note_work=lambda steps: None))
         assert walks.Graph._sorted(graph, numbers, abs) == sorted(numbers, key=abs)
