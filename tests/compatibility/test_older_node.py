@@ -1,6 +1,6 @@
 """Releases 0.12 and 0.13 speak this release's wire protocol, so their nodes cannot be refused.
 
-They refuse some kinds of digests, so each pull from them fails. That must not stop a revocation.
+They lack some kinds of digests, and as issuers they require two tags in an enrolment request.
 """
 
 import pytest
@@ -44,3 +44,11 @@ def test_an_older_standby_still_gets_writes_forgets_and_revocations(site):
         assert is_accepted(site, reader, tokens[writer])
         site.hive(writer, f"token revoke {tokens[writer]}")
         assert not is_accepted(site, reader, tokens[writer])
+
+
+def test_an_older_issuer_enrols_a_current_node(site):
+    site.create("ann", "init --name ann")
+    site.build = CURRENT
+    site.add_standby("bob")
+    site.call("bob", "remember", text="from bob", namespace="home")
+    eventually(lambda: site.texts("ann"))

@@ -26,6 +26,7 @@ from hive.node.issuer.messages import (
     RotationLetter,
 )
 from hive.node.relay.dialling import DEADLINE_S, Exchange, exchange
+from hive.protocol.policy.vouching import UPGRADE_REQUIRED
 from hive.transport.tls.proxy import Proxy, ProxyError
 from hive.trust.envelope import parse_untrusted
 from hive.trust.seals.head_tree import HeadPage
@@ -90,7 +91,8 @@ async def ask_for_renewal(
                 await upload_pages(address, pages, send=send)
                 untrusted = await send(address, letter.to_body(), SEAL_DEADLINE_S)
                 reply = RenewalReply.from_body_untrusted(untrusted)
-            if chain and reply.refusal.startswith(UNKNOWN_RECORD):
+            lacks_chain = chain and reply.refusal.startswith(UNKNOWN_RECORD)
+            if lacks_chain or reply.refusal.startswith(UPGRADE_REQUIRED):
                 retry = RenewalWithChain(letter.to_body(), tuple(chain))
                 untrusted = await send(address, retry.to_body(), deadline_s)
                 reply = RenewalReply.from_body_untrusted(untrusted)

@@ -59,6 +59,7 @@ from hive.node.issuer.standby_role import KeyRecipient, StoredRole
 from hive.node.placement import CELL, ZONE, require_place
 from hive.node.relay.routes import invite_routes
 from hive.protocol.consensus.history.checkpoint import start_from
+from hive.protocol.policy.vouching import ENFORCES_POLICIES, READS_NEW_FORMATS
 from hive.protocol.ports import PutMeta
 from hive.transport.tls.proxy import Proxy
 from hive.trust.capability import (
@@ -369,7 +370,7 @@ def node_request(
         region=invite.region,
         zone=zone,
         cell=cell,
-        storage_backends=("lmdb",),
+        storage_backends=("lmdb", ENFORCES_POLICIES, READS_NEW_FORMATS),
         custody_class=keyring.custody_class,
         possession=prove_possession(invite.secret, held.key),
     )

@@ -8,6 +8,7 @@ offline, restored or reverted gets what it lacks from any other node, even from 
 - The channel admits no node of another organisation.
 - A node forwards the rows that are new to it, so the links need not form a full mesh.
 - Revoked credentials come first, and have a comparison of their own.
+- Optional kinds come last. A node that lacks them refuses their messages, and is then sent none.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from typing import Final
 
 import trio
 
-from hive.errors import NotPermitted
+from hive.errors import HiveError, NotPermitted
 from hive.node.facades.all import Facades
 from hive.node.reporting.logs import Log
 from hive.node.standbys.channel import Admit, Channel, Session
@@ -58,6 +59,15 @@ class DigestReplica(Replica):
         self.kinds[revoked.name] = revoked
         self._on_new_rows = on_new_rows
         self._on_pulled = on_pulled
+        self._without_optional: set[bytes] = set()
+        """The nodes that refused an optional kind in the last pull."""
+
+    def is_known_to(self, peer: Chain, kind: str) -> bool:
+        return not (self.kinds[kind].is_optional and peer.identity in self._without_optional)
+
+    def may_be_unknown(self, kind: str) -> bool:
+        """`is_known_to` keeps such pushes from being sent."""
+        return False
 
     def require_peer(self, peer: Chain) -> None:
         """The channel admits only unrevoked nodes of the organisation, and all may take part."""
@@ -68,8 +78,18 @@ class DigestReplica(Replica):
 
     async def pull(self, peer: Chain, ask: Ask) -> bool:
         """Compares one kind at a time, so that revocations do not wait for the other kinds."""
-        for name in self.kinds:
-            await self._pull_kinds(peer, ask, [name])
+        for name, kind in self.kinds.items():
+            try:
+                await self._pull_kinds(peer, ask, [name])
+            except HiveError:
+                if not kind.is_optional:
+                    raise
+                # A refusal looks like a lost link. If the link is lost, this raises too.
+                await self._pull_kinds(peer, ask, [RevokedHashes.name])
+                self._without_optional.add(peer.identity)
+                break
+        else:
+            self._without_optional.discard(peer.identity)
         if RevokedHashes.name not in self.errors:
             self._on_pulled(peer)
         return not self.errors

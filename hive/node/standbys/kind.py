@@ -39,7 +39,7 @@ class Kind(ABC):
 
     name: str
     is_optional = False
-    """Whether a standby of the last release lacks this kind. Not for kinds of digests."""
+    """Whether a node of the same wire protocol may lack this kind."""
 
     @abstractmethod
     def rows(self) -> Iterable[Row]:

@@ -184,6 +184,8 @@ class Remote:
         is_stored = True
         for kind in self._replica.kinds:
             unsent = self._unsent.get(kind, {})
+            if not self._replica.is_known_to(session.peer, kind):
+                unsent.clear()
             keys = list(unsent)
             while keys:
                 self._replica.require_peer(session.peer)

@@ -78,6 +78,10 @@ class Replica:
             message = f"this node was restored, and may lack a revocation of {peer.name}"
             raise NotPermitted(message, hint=CONFIRM_HINT)
 
+    def is_known_to(self, peer: Chain, kind: str) -> bool:
+        """False if the peer would refuse a push of this kind."""
+        return True
+
     def may_be_unknown(self, kind: str) -> bool:
         """Whether a peer that does not store a push may only lack this kind."""
         return self.kinds[kind].is_optional

@@ -44,8 +44,11 @@ from hive.trust.records import NodeRecord
 from hive.wire.clock import Now
 from hive.wire.ids import RecordId
 
-_REQUEST_TAGS: Final = ("policies", "protocol:7")
-"""A joining node of the previous release sends these. They do not belong in its record."""
+ENFORCES_POLICIES: Final = "policies"
+READS_NEW_FORMATS: Final = "protocol:7"
+"""An issuer of protocol 15 may refuse an enrolment request that lacks these two tags."""
+UPGRADE_REQUIRED: Final = "a policy applies to this organisation, and hive 0.1 cannot enforce it"
+"""With this refusal, such an issuer asks for a renewal to be repeated as `RenewalWithChain`."""
 _EPOCH_TAG: Final = re.compile(r"epoch:([0-9]+)@([0-9]+)")
 _ANY_EPOCH_TAG: Final = re.compile(f"(?:own-)?{_EPOCH_TAG.pattern}")
 
@@ -86,7 +89,8 @@ class Vouching:
         policies = self._core.policies
         own = self._core.trust.signed(self._core.own.record)
         backends = with_recall_days(backends, self._recall_days)
-        kept = [b for b in backends if b not in _REQUEST_TAGS and not _ANY_EPOCH_TAG.fullmatch(b)]
+        tags = ENFORCES_POLICIES, READS_NEW_FORMATS
+        kept = [b for b in backends if b not in tags and not _ANY_EPOCH_TAG.fullmatch(b)]
         told = vouched_epoch(own.record) if own and isinstance(own.record, NodeRecord) else None
         if not policies.has_log() and (told is None or self._is_log_lost()):
             return tuple(kept)

@@ -101,3 +101,18 @@ def test_a_writer_adds_only_whole_hashes_and_only_up_to_a_limit(in_world, monkey
         assert set(world.node(FIRST).tokens.revoked()) == before | {"61" * 32, held.hex()}
 
     in_world(scenario, names=(FIRST, WRITER))
+
+
+def test_a_writer_without_the_optional_kinds_still_exchanges_the_others(in_world):
+    async def scenario(world):
+        await world.advance(5)
+        replica = world.node(WRITER).standbys.digests.replica
+        replica.kinds = {name: kind for name, kind in replica.kinds.items() if not kind.is_optional}
+        digests = world.node("acme-1").standbys.digests
+        assert await digests.catch_up() == []
+        await world.call("acme-1", "policy_retire", namespace="acme/old", dry_run=False)
+        await world.advance(10)
+        assert await digests.flush() == []
+        assert digests.failures() == []
+
+    in_world(scenario, names=("acme-1", "acme-2"))

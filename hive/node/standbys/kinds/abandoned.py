@@ -40,6 +40,7 @@ class AbandonedCopies(Kind):
     """A set of delta ids that only grows. Available as `node.kinds.abandoned`."""
 
     name = "erased-copies"
+    is_optional = True
 
     def __init__(self, node: SharingNode) -> None:
         self._node = node

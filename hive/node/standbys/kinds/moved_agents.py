@@ -75,6 +75,7 @@ class MissedRevocations(MetaKind):
     """One row for each agent. Available as `node.kinds.missed_revocations`."""
 
     name = "missed-revocations"
+    is_optional = True
     prefix = MISSED_PREFIX
 
     def __init__(self, node: SharingNode) -> None:

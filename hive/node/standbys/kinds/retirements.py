@@ -44,6 +44,7 @@ class RetirementProofs(MetaKind):
 
     name = "retirement-proofs"
     prefix = PREFIX
+    is_optional = True
 
     def __init__(self, node: SharingNode) -> None:
         super().__init__(node)

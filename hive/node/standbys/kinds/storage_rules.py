@@ -35,6 +35,7 @@ class NodeRules(Kind):
     """One row for each node, by its inception."""
 
     name = "node-rules"
+    is_optional = True
 
     def __init__(self, node: SharingNode) -> None:
         self._node = node
