@@ -3,13 +3,17 @@
 A callback that starts as a stand-in works without the code that should replace it, and a guard of
 that kind allows everything. So a part gets its callbacks and collaborators in its constructor. A
 listener that can only join later is appended to a list, and never replaces another.
+
+`EXEMPT` lists what is still set from outside, and why. None of it is a callback or a guard.
 """
 
 import ast
+from inspect import get_annotations
 
 import pytest
 
 from hive.api.service import Api
+from hive.node.assembly.parts import NodeParts
 from hive.node.node import running
 from tests.support.architecture.source_tree import Source, sources
 
@@ -17,12 +21,31 @@ PARTS = ("hive/api", "hive/node", "hive/policy", "hive/protocol", "hive/server",
 ASSEMBLY = ("hive/node/assembly/", "hive/protocol/assembly.py")
 CONTAINERS = ("node", "identity", "networking", "storage")
 """What the assembly fills: `NodeParts` and its three groups of services."""
+PLAIN_TYPES = ("bool", "bytes", "float", "int", "str", "MonotonicUs")
 EXEMPT = {
     "hive/node/concurrency/sqlite_file.py: weakref.finalize(self, _close_all, connections).atexit"
     " is set from outside": "an option of the standard library",
     "hive/api/reach/evidence.py: gathering.takes_headers is set from outside": "a flag of one call",
     "hive/api/read_gate.py: call.may_repeat is set from outside": "a flag of one call",
     "hive/api/service.py: node.api_state is set from outside": "caches that the node never reads",
+    "hive/api/pool/router.py: pool.router is set from outside": "likewise, a cache of the API",
+    "hive/node/node.py: node.nursery is set from outside": "it exists only while the node runs",
+    "hive/node/node.py: node.pool is set from outside": "it opens its table and reads the store,"
+    " so only a daemon builds it, after the migrations",
+    "hive/node/pool/service.py: self.channel.nursery is set from outside": "it exists only while"
+    " the pool runs, and the channel drops every frame without it",
+    "hive/node/listener.py: driver.datagrams is set from outside": "it exists only while the ports"
+    " are open, and the driver runs before and after that",
+    "hive/node/listener.py: driver.links is set from outside": "likewise; None means offline",
+    "hive/api/admin/agents.py: node.settings is set from outside": "it names a home's first agent",
+    "hive/node/monitoring/resources/search.py: node.indexer.pass_failure is set from outside": (
+        "an error that has passed"
+    ),
+    "hive/node/runtime/followers/graph_indexer.py: indexer._corrections is set from outside": (
+        "a cache, set by its own class"
+    ),
+    "hive/protocol/gc/collection.py: retention.cited is set from outside": "the data of one pass",
+    "hive/protocol/gc/collection.py: self._retention.cited is set from outside": "likewise",
     "hive/protocol/discovery/lookup.py: path.open_max is set from outside": "a number",
 }
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
@@ -52,7 +75,35 @@ def is_function(value):
     return is_partial or isinstance(value, ast.Lambda)
 
 
-def faults_in(source, function):
+def is_slot(statement):
+    """Whether a statement declares an attribute for an object, and gives it none."""
+    if not (isinstance(statement, ast.AnnAssign) and isinstance(statement.target, ast.Attribute)):
+        return False
+    is_empty = statement.value is None or ast.unparse(statement.value) == "None"
+    return is_empty and not ast.unparse(statement.annotation).startswith(PLAIN_TYPES)
+
+
+def node_parts():
+    """The names of the objects that a node has."""
+    declared = {**get_annotations(NodeParts), **get_annotations(NodeParts.__init__)}
+    del declared["return"]
+    return {"pool", *(name for name, type in declared.items() if type not in PLAIN_TYPES)}
+
+
+def is_collaborator(attribute, slots):
+    """Whether an assignment replaces a part of the node, or fills a slot that a part left empty.
+
+    The scan has no types. It takes an object for a part if it has the name of one of the node's,
+    or is an attribute of `self`.
+    """
+    path = ast.unparse(attribute.value).split(".")
+    owner = path[-1].removeprefix("_")
+    if owner == "node":
+        return attribute.attr in slots or attribute.attr in node_parts()
+    return attribute.attr in slots and (path[0] == "self" or owner in node_parts())
+
+
+def faults_in(source, function, slots):
     is_constructor = function.name in ("__init__", "__post_init__")
     is_assembly = source.name.startswith(ASSEMBLY)
     parameters = (*function.args.args, *function.args.kwonlyargs)
@@ -62,11 +113,8 @@ def faults_in(source, function):
         is_given = isinstance(value, ast.Name) and value.id in callbacks
         if not is_own(attribute):
             is_filled = is_assembly and ast.unparse(attribute.value).split(".")[-1] in CONTAINERS
-            if (
-                is_given
-                or is_function(value)
-                or ((is_constructor or is_assembly) and not is_filled)
-            ):
+            is_wiring = is_constructor or is_assembly or is_collaborator(attribute, slots)
+            if is_given or is_function(value) or (is_wiring and not is_filled):
                 yield attribute, "is set from outside"
         elif not is_constructor:
             if is_given:
@@ -79,13 +127,14 @@ def faults_in(source, function):
 
 
 def wiring_faults(product):
+    slots = {node.target.attr for source in product for node in source.nodes if is_slot(node)}
     return {
         f"{source.name}: {ast.unparse(attribute)} {fault}"
         for source in product
         if source.name.startswith(PARTS)
         for function in source.nodes
         if isinstance(function, FUNCTIONS)
-        for attribute, fault in faults_in(source, function)
+        for attribute, fault in faults_in(source, function, slots)
     }
 
 
@@ -107,6 +156,17 @@ def test_no_part_is_wired_after_it_is_built():
         ("def __init__(self, peer): peer.guard = self.check", "peer.guard is set from outside"),
         ("def start(self): self.peer.guard = lambda: False", "self.peer.guard is set from outside"),
         ("def start(node): node.guard = partial(check, node)", "node.guard is set from outside"),
+        ("def start(node): node.driver = Driver()", "node.driver is set from outside"),
+        (
+            "def __init__(self): self.links: Links | None = None\n"
+            "def serve(driver): driver.links = Links()",
+            "driver.links is set from outside",
+        ),
+        (
+            "def __init__(self): self.nursery: Nursery\n"
+            "def run(self, nursery): self.channel.nursery = nursery",
+            "self.channel.nursery is set from outside",
+        ),
         ("def use(self, guard: Callable[[], bool]): self.guard = guard", "self.guard has a setter"),
         ("def __init__(self, guard: Callable[[], bool]): self.guard = guard", None),
         ("def __init__(self, peer): peer.listeners.append(self.changed)", None),

@@ -56,8 +56,14 @@ class RelocationWriter:
     it. A write that fails is in `failures`, and is planned again later.
     """
 
-    def __init__(self, node: Relocating, finder: CopyFinder, agent: str = "") -> None:
-        """`agent` signs, if it is given."""
+    def __init__(
+        self,
+        node: Relocating,
+        finder: CopyFinder,
+        agent: str = "",
+        failures: dict[bytes, HiveError] | None = None,
+    ) -> None:
+        """`agent` signs, if it is given. The writers of one review share their `failures`."""
         self._node = node
         self._agent = agent
         self._finder = finder
@@ -65,7 +71,7 @@ class RelocationWriter:
         self._unwritten: set[bytes] = set()
         self.reissued: dict[DeltaId, DeltaId] = {}
         """The id of each stored copy, by that of its original."""
-        self.failures: dict[bytes, HiveError] = {}
+        self.failures = {} if failures is None else failures
         """By the id of the original, or of a forget's first target."""
 
     async def reissue(self, copies: Copies, original: Held, layout: Layout) -> None:
