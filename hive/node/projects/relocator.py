@@ -483,8 +483,7 @@ class Relocator:
         self, page: Sequence[Held], done: set[bytes], failures: dict[bytes, HiveError]
     ) -> None:
         finder = self.finder()
-        writer = RelocationWriter(self._node, finder)
-        writer.failures = failures
+        writer = RelocationWriter(self._node, finder, failures=failures)
         changed: list[Held] = []
         for held in page:
             if held.delta.id in done:
@@ -727,6 +726,8 @@ class Relocator:
     def _report(self, error: HiveError) -> None:
         if str(error) != str(self.failure):
             self._node.log.write("warning", "relocation_delayed", reason=str(error))
+        if self.failure is None:  # a refused write commits nothing, so `run` may be asleep
+            self._node.driver.changed.notify()
         self.failure = error
         self._retry_at_ms = clocks.now_ms() + RETRY_MS
 

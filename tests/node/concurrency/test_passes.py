@@ -6,6 +6,7 @@ from trio.testing import MockClock
 
 from hive.node.concurrency.passes import SOON, Passes
 from hive.node.concurrency.signal import Signal
+from hive.wire.clock import SECOND_US, Now
 
 TASKS = ("Relocator.run", "Deliveries.run", "LateWrites.run", "repeat_forgets")
 
@@ -81,5 +82,23 @@ def test_unused_features_sleep_until_a_commit_or_a_step_of_the_clock(in_world):
         assert await tasks_that_run(world, 10, write) == set(TASKS)
         assert await tasks_that_run(world, 10) == set()
         assert "Relocator.run" in await tasks_that_run(world, 3, step_clock)
+
+    in_world(scenario, names=("acme-1",), is_governed=False)
+
+
+def test_a_suspend_wakes_the_tasks_because_their_deadlines_did_not_advance(in_world):
+    async def scenario(world):
+        clock = world.machines["acme-1"].clock
+        read = clock.read
+
+        def read_after_suspend():
+            now = read()
+            return Now(now.monotonic_us + 5 * SECOND_US, now.wall_us + 5 * SECOND_US)
+
+        async def suspend():
+            clock.read = read_after_suspend
+
+        await world.advance(10)
+        assert "Relocator.run" in await tasks_that_run(world, 3, suspend)
 
     in_world(scenario, names=("acme-1",), is_governed=False)

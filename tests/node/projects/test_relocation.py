@@ -1,8 +1,10 @@
 """A memory stays one memory when its project starts, stops or resumes sharing."""
 
+from unittest.mock import patch
+
 import pytest
 
-from hive.errors import Conflict, NotFound, StateError
+from hive.errors import Conflict, NotFound, StateError, StoreError
 from simulations.nodes import operators
 from tests.support.hosts.team import come_to_rest
 
@@ -218,6 +220,21 @@ def test_a_relocation_outlasts_an_outage_and_a_crash_but_not_a_stop(team):
             await come_to_rest(world)
             assert await ann.texts() == ["shared late"]
         assert await bob.seen() == ["shared late", "zqnever"]
+
+
+def test_a_review_that_fails_in_a_call_is_repeated_without_a_further_commit(team):
+    @team
+    async def scenario(world, ann, bob):
+        await bob.store("a note")
+        await bob.call("project_bind", namespace=SHARED)
+        await world.settle()
+        await world.advance(10)
+        relocator = world.node(bob.node).relocator
+        with patch.object(relocator, "catch_up", side_effect=StoreError("the disk is full")):
+            await relocator.try_catch_up()
+        assert relocator.failure
+        await world.advance(15)
+        assert relocator.failure is None
 
 
 def test_an_erasure_request_to_a_partner_is_not_relocated(team):
