@@ -57,6 +57,14 @@ class HiveError(Exception):
         self.__notes__ = [f"hint: {hint}", *others] if hint else others
         self._hint = hint
 
+    def __reduce__(self) -> tuple[object, ...]:
+        """By default, pickle passes the message to the constructor, which may take other things."""
+        return _blank_error, (type(self),), {**self.__dict__, "args": self.args}
+
+
+def _blank_error(kind: type[HiveError]) -> HiveError:
+    return kind.__new__(kind)
+
 
 class LocalError(HiveError):
     """The caller of this process asked for something it may not or cannot have."""
@@ -127,10 +135,6 @@ class Refused(RemoteError):
     def is_node_removed(self) -> bool:
         """Whether the node is retired or revoked. No other node would serve a revoked agent."""
         return self.reason == "revoked" and self.is_retryable
-
-    def __reduce__(self) -> tuple[object, ...]:
-        """Exceptions are copied by their message; this one is made of its reason and step."""
-        return type(self), (self.reason, self.step), {**self.__dict__, "args": self.args}
 
 
 class ResourceError(HiveError):

@@ -1,9 +1,13 @@
-"""A traceback shows an error's hint."""
+"""A traceback shows an error's hint, and an error can be sent to another process."""
 
 import pickle
 import traceback
 
-from hive import Refused, StateError
+import pytest
+
+from hive import NotYetDurable, Refused, StateError
+from hive.node.outdated import OutdatedNode
+from hive.policy.model import PolicyError
 
 
 def last_lines(error):
@@ -22,3 +26,18 @@ def test_a_traceback_shows_the_current_hint_and_the_programs_notes():
 
 def test_an_error_without_a_hint_has_no_note():
     assert last_lines(StateError("busy")) == []
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        OutdatedNode(),
+        PolicyError("no such rule", 7),
+        Refused("revoked", 9, detail="bot may not write"),
+        NotYetDurable("one copy", ids=["ab"]),
+    ],
+    ids=lambda error: type(error).__name__,
+)
+def test_an_error_survives_pickling_whatever_its_constructor_takes(error):
+    copy = pickle.loads(pickle.dumps(error))
+    assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
