@@ -19,7 +19,7 @@ from hive.client.faults import closed, closed_early, is_from_signal_handler, los
 from hive.errors import TransportError
 
 CALL_COUNT_MAX: Final = 32
-"""A client runs so many calls at once. Further ones wait."""
+"""A client runs so many calls at once, besides long polls. Further ones wait."""
 IDLE_COUNT_MAX: Final = 8
 CHUNK_BYTES: Final = 256 * 1024
 CONNECT_S: Final = 5

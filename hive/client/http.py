@@ -24,7 +24,7 @@ from hive.client.faults import closed, closed_early, is_from_signal_handler
 from hive.client.http_limits import Deadline, WaitingSockets
 from hive.client.loops import PerLoop
 from hive.client.remote import PATIENCE_S_MAX
-from hive.client.requests import Token, to_json
+from hive.client.requests import Token, is_long_poll, to_json
 from hive.client.watching import STREAM_SILENCE_S, AsyncPages, Pages, jitter
 from hive.errors import ConfigError, StateError, TransportError, Unauthenticated
 
@@ -124,9 +124,9 @@ class HttpLink(_Endpoint):
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        is_long_poll = verb == "changes" and arguments.get("wait_s")
-        http = self._watch_http if is_long_poll else self._http
-        trace = self._waiting.trace if is_long_poll else None
+        is_watch = is_long_poll(verb, arguments)
+        http = self._watch_http if is_watch else self._http
+        trace = self._waiting.trace if is_watch else None
         deadline = None if self._patience_s is None else Deadline(self._patience_s, http.timeout)
         retries = _Retries(http.timeout, deadline)
         while True:
@@ -186,9 +186,9 @@ class AsyncHttpLink(_Endpoint):
         """Runs one operation."""
         if self._is_closed:
             raise closed()
-        is_long_poll = verb == "changes" and arguments.get("wait_s")
-        http = await (self._watch_pools if is_long_poll else self._pools).get()
-        trace = self._waiting.trace_async if is_long_poll else None
+        is_watch = is_long_poll(verb, arguments)
+        http = await (self._watch_pools if is_watch else self._pools).get()
+        trace = self._waiting.trace_async if is_watch else None
         deadline = None if self._patience_s is None else Deadline(self._patience_s, http.timeout)
         retries = _Retries(http.timeout, deadline)
         while True:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import nullcontext
 from typing import Any
 
 import anyio
@@ -19,7 +20,7 @@ from hive.client.connections import (
 )
 from hive.client.faults import silent
 from hive.client.loops import Slots
-from hive.client.requests import Credentials, parse_response, request_line
+from hive.client.requests import Credentials, is_long_poll, parse_response, request_line
 from hive.client.watching import STREAM_SILENCE_S, STREAM_VERB, AsyncPages
 
 
@@ -36,7 +37,7 @@ class SocketPool:
         request = request_line(verb, arguments, self._credentials)
         await checkpoint_if_cancelled()
         try:
-            async with self._slots:
+            async with nullcontext() if is_long_poll(verb, arguments) else self._slots:
                 line = await self._exchange(request)
         except (OSError, EOFError) as error:
             raise self._connections.explained(error) from error.__cause__

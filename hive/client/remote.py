@@ -19,7 +19,13 @@ from hive.client.connections import (
     Connections,
 )
 from hive.client.faults import is_from_signal_handler, silent
-from hive.client.requests import AS_OPERATOR, Credentials, parse_response, request_line
+from hive.client.requests import (
+    AS_OPERATOR,
+    Credentials,
+    is_long_poll,
+    parse_response,
+    request_line,
+)
 from hive.client.watching import STREAM_SILENCE_S, STREAM_VERB, Pages
 from hive.errors import HiveError, TransportError
 
@@ -49,8 +55,10 @@ class Remote:
         """Runs one operation."""
         request = self._request_line(verb, arguments)
         deadline = self._deadline()
+        takes_slot = not is_long_poll(verb, arguments)
         try:
-            self._slots.get(timeout=self._patience_s and min(self._patience_s, PATIENCE_S_MAX))
+            if takes_slot:
+                self._slots.get(timeout=self._patience_s and min(self._patience_s, PATIENCE_S_MAX))
         except queue.Empty:
             raise silent() from None
         try:
@@ -58,7 +66,8 @@ class Remote:
         except (OSError, EOFError) as error:
             raise self.connections.explained(error) from error.__cause__
         finally:
-            self._slots.put(None)
+            if takes_slot:
+                self._slots.put(None)
         return parse_response(line)
 
     def stream(self, arguments: Mapping[str, Any]) -> Pages:

@@ -47,6 +47,11 @@ def is_url(target: Path | str) -> bool:
     return isinstance(target, str) and "://" in target
 
 
+def is_long_poll(verb: str, arguments: Mapping[str, Any]) -> bool:
+    """Such a call is idle, so it does not count among those that a client runs at once."""
+    return verb == "changes" and bool(arguments.get("wait_s"))
+
+
 def to_json(verb: str, value: Mapping[str, Any]) -> bytes:
     """Raises `ConfigError` for a value that JSON cannot carry."""
     try:

@@ -20,7 +20,6 @@ from hive.node import clocks
 from hive.wire.clock import SECOND_US
 
 WAIT_S: Final = 10
-"""A long poll is short, because it takes one of the calls that a client can run at once."""
 FIRST_PAUSE_S_MAX: Final = 2
 PAUSE_S_MAX: Final = 30
 """Pauses are random and their bound doubles, so a restarted node's watches return spread out."""

@@ -9,7 +9,7 @@ import signal
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import aclosing, contextmanager, suppress
+from contextlib import aclosing, closing, contextmanager, suppress
 from functools import partial
 from itertools import count
 from types import SimpleNamespace
@@ -171,6 +171,18 @@ def test_more_tasks_than_connections_take_turns_across_loops(place):
         found = list(threads.map(asyncio.run, [crowd(), crowd()]))
     asyncio.run(hive.aclose())
     assert found == [{place.here["namespace"]}] * 2
+
+
+@pytest.mark.parametrize("is_async", [False, True], ids=["sync", "async"])
+def test_long_polls_do_not_delay_other_calls(place, is_async, monkeypatch):
+    for module in ("http", "pool", "remote"):
+        monkeypatch.setattr(f"hive.client.{module}.CALL_COUNT_MAX", 1)
+    make = partial(LoopPerCall, "asyncio") if is_async else connect
+    with ThreadPoolExecutor(2) as threads, closing(make(**place.arguments)) as hive:
+        polls = [threads.submit(hive.call, "changes", **place.poll) for _ in range(2)]
+        place.await_waiters(2)
+        hive.call("remember", text="wakes them", **place.here)
+        assert all(poll.result()["changes"] for poll in polls)
 
 
 def test_the_sync_client_works_inside_tasks(place):
