@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final, Protocol
 
 import trio
@@ -173,7 +174,7 @@ class Listener:
     async def leave(self) -> None:
         """Saves peer addresses, transfers governance leadership and announces the shutdown."""
         node = self._node
-        if not node.is_copy:
+        if not node.is_copy and node.store.is_in_place():
             self._save_addresses()
         if node.network.contacts():
             with trio.move_on_after(GOODBYE_S):
@@ -449,7 +450,8 @@ class Listener:
         """
         node, failures = self._node, Failures()
         while True:
-            try:
+            with self._logging_failure():
+                node.store.require_in_place()  # these steps write keys and files by their paths
                 await node.renewer.renew_what_is_due()
                 self._follow_own_record()
                 for kind, days in node.identity.renewal.warnings():
@@ -457,10 +459,8 @@ class Listener:
                     node.log.write("warning", f"{kind}_ending", days_left=days, hint=hint)
                 self._save_addresses()
                 await self._bootstrap(is_alone=node.network.is_alone)
+            with self._logging_failure():
                 links.close_ended(self.has_live_record)
-            except (HiveError, OSError) as error:
-                hint = getattr(error, "hint", "")
-                node.log.write("warning", "upkeep_failed", reason=str(error), hint=hint)
             if is_valid := node.records.live_chain(node.own.record) is not None:
                 failures.reset()
             pause_s = CHECK_INTERVAL_S if is_valid else failures.next_pause_s(RENEWAL_RETRIES)
@@ -469,6 +469,14 @@ class Listener:
             with trio.move_on_after(pause_s):
                 await self._maintenance_due.wait()
             self._maintenance_due = trio.Event()
+
+    @contextmanager
+    def _logging_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except (HiveError, OSError) as error:
+            hint = getattr(error, "hint", "")
+            self._node.log.write("warning", "upkeep_failed", reason=str(error), hint=hint)
 
     def _save_addresses(self) -> None:
         node = self._node

@@ -25,6 +25,7 @@ import os
 import socket
 from collections.abc import Mapping
 from functools import partial
+from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import trio
@@ -72,6 +73,7 @@ async def serve(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
                 f"{path} cannot be created: {error}", hint="check the socket's directory"
             ) from None
         path.chmod(0o600)  # nobody can connect before `listen`
+        bound = path.stat()
         listening.listen(BACKLOG_COUNT)
         api = Api(node)
         task_status.started()
@@ -79,7 +81,14 @@ async def serve(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
             try:
                 await _accept(api, listening, nursery)
             finally:
-                path.unlink(missing_ok=True)  # a new client now finds no node
+                _remove_own(path, bound)  # a new client now finds no node
+
+
+def _remove_own(path: Path, bound: os.stat_result) -> None:
+    """If the home was replaced, the path may lead to the socket of another node."""
+    with contextlib.suppress(FileNotFoundError, NotADirectoryError):
+        if os.path.samestat(path.stat(), bound):
+            path.unlink()
 
 
 async def _accept(api: Api, listening: socket.socket, nursery: trio.Nursery) -> None:

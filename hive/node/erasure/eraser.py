@@ -213,7 +213,8 @@ class Eraser:
                 await self._finish_purge()
                 await self.sweep_expired()
                 await self._sweep_cut_off_offline()
-            await self._places.review()
+            if self._store.is_in_place():  # or the review would edit another home's files
+                await self._places.review()
             async with self._lock:
                 if unscrubbed_count(self._store) or self._has_garbage():
                     await self._erase()
@@ -240,6 +241,7 @@ class Eraser:
         )
 
     async def _erase(self, packs_all: bool = False) -> tuple[int, int]:
+        self._store.require_in_place()
         began_us = clocks.read().monotonic_us
         await self._drop_forgotten_edits()
         collected_count, purged = self._storage.status().collected_record_count, self._purged()

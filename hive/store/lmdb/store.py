@@ -200,6 +200,14 @@ class LmdbStore(LmdbReader):
             with self.commit_lock:  # waits for a `replace_file` that is in progress
                 self._data_path.require_same_file()
 
+    def is_in_place(self) -> bool:
+        """`require_in_place`, for background work that has no caller to tell."""
+        try:
+            self.require_in_place()
+        except StoreError:
+            return False
+        return True
+
     def is_writable(self) -> bool:
         """False also if the permissions changed after the opening, which open files ignore."""
         return os.access(self._data_path.text, os.W_OK) or self._is_access_unknown

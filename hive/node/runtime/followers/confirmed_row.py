@@ -6,7 +6,9 @@ import os
 from pathlib import Path
 from typing import Final
 
+from hive.errors import StoreError
 from hive.node.reporting.logs import Log
+from hive.store.lmdb.store import LmdbStore
 
 ROW_BYTES: Final = 8
 
@@ -17,8 +19,9 @@ class ConfirmedRow:
     If it is missing, or from another identity as after a restore, all stored rows count.
     """
 
-    def __init__(self, path: Path, inception: bytes, last_row: int, log: Log) -> None:
+    def __init__(self, path: Path, inception: bytes, store: LmdbStore, log: Log) -> None:
         self._path = path
+        self._store = store
         self._inception = inception
         self._log = log
         self._has_failed = False
@@ -26,9 +29,9 @@ class ConfirmedRow:
             saved = path.read_bytes()
         except OSError:
             saved = b""
-        self.row = last_row
+        self.row: int = store.last_row()
         if saved[:-ROW_BYTES] == inception:
-            self.row = min(last_row, int.from_bytes(saved[-ROW_BYTES:]))
+            self.row = min(self.row, int.from_bytes(saved[-ROW_BYTES:]))
         self._save()
 
     def advance(self, row: int) -> None:
@@ -38,10 +41,11 @@ class ConfirmedRow:
 
     def _save(self) -> None:
         try:
+            self._store.require_in_place()
             self._path.parent.mkdir(mode=0o700, exist_ok=True)
             with open(os.open(self._path, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
                 file.write(self._inception + self.row.to_bytes(ROW_BYTES))
-        except OSError as error:  # a full disk must not stop reads or receipts
+        except (OSError, StoreError) as error:  # a full disk must not stop reads or receipts
             if not self._has_failed:
                 self._log.write("warning", "confirmed_row_not_saved", reason=str(error))
             self._has_failed = True

@@ -133,6 +133,7 @@ class ErasedPassages(Kind):
 
     async def _follow_file(self) -> None:
         """The file also gets these blocks from standbys, a restore or a move."""
+        self._node.store.require_in_place()  # or the file is another home's
         async with self._lock:
             try:
                 size = self._log.size_bytes()

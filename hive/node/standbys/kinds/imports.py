@@ -64,6 +64,7 @@ class ImportHistory(Kind):
             await self._follow_file()
 
     async def _follow_file(self) -> None:
+        self._node.store.require_in_place()  # or the file is another home's
         async with self._lock:
             try:
                 offsets, self._end = await trio.to_thread.run_sync(self._read_new_blocks)
