@@ -5,10 +5,8 @@ a marker that is written after the last one, and readers skip items whose marker
 
 The SDK's wrappers for encryption and compaction are safe only with sessions that have its private
 hooks: the history window, a pop with validation, and those for compaction. Without the latter, a
-compaction clears the session before it adds the summary. There are two ways to prevent that:
-
-- `_compaction_scope` makes every compaction use a snapshot, also through an `EncryptedSession`.
-- A subclass that transforms items has no snapshot. It gets `_atomic_replace_items` instead.
+compaction clears the session before it adds the summary. `_compaction_scope` makes every
+compaction use a snapshot instead, also through an `EncryptedSession`.
 """
 
 from __future__ import annotations
@@ -40,6 +38,8 @@ _Stored = tuple[Memory, TResponseInputItem]
 UNMARKED_COUNT_MAX: Final = 16
 UNMARKED_CHARACTERS_MAX: Final = 64 * 1_024
 """A list within both limits is signed and stored in one step."""
+_ALL_COUNT: Final = 2**31 - 1
+"""The limit with which the SDK asks for all items. None would mean the session's default."""
 _BRANCH: Final = ("main",)
 _TAIL_ID: Final = 1
 """The SDK compares the ids of last items to tell a session's branches apart. This one has a single
@@ -98,24 +98,12 @@ class HiveSession(SessionABC):
     async def clear_session(self) -> None:
         await await_session_mutation(to_thread.run_sync(self._items.forget_all, self._prefix))
 
-    @property
-    def _compaction_scope(self) -> tuple[str] | None:
-        return None if self._transforms_items() else _BRANCH
+    _compaction_scope = _BRANCH
 
     def _transforms_items(self) -> bool:
-        """Whether this is a subclass that changes items, which a snapshot would bypass."""
+        """Whether this is a subclass that may store items in another form."""
         methods = type(self).get_items, type(self).add_items
         return methods != (HiveSession.get_items, HiveSession.add_items)
-
-    async def _atomic_replace_items(self, items: list[TResponseInputItem]) -> bool:
-        """Adds the items through the subclass, and then erases those that were there before."""
-        stored = await to_thread.run_sync(self._latest, None)
-        keys = [memory["key"] for memory, _ in stored]
-        erased = await to_thread.run_sync(self._items.forgettable_ids, keys)
-        with suppress(NotYetDurable):  # the forget follows in the same log, and waits for both
-            await self.add_items(items)
-        await to_thread.run_sync(self._items.forget_ids, erased)
-        return True
 
     async def _get_compaction_snapshot(
         self, limit: int, *, prune_prefix: Callable[[TResponseInputItem], bool] | None = None
@@ -125,7 +113,7 @@ class HiveSession(SessionABC):
         That function also erases the oldest items for as long as `prune_prefix` accepts them.
         """
         if self._transforms_items():
-            return None
+            return await self._snapshot_through_subclass(limit, prune_prefix)
         found = await to_thread.run_sync(self._latest, limit + 1)
         latest = found[max(0, len(found) - limit) :]
 
@@ -139,6 +127,30 @@ class HiveSession(SessionABC):
 
         items = [item for _, item in latest]
         return _CompactionSnapshot(items, len(found) <= limit, replace_suffix, tail_id=_TAIL_ID)
+
+    async def _snapshot_through_subclass(
+        self, limit: int, is_pruned: Callable[[TResponseInputItem], bool] | None
+    ) -> _CompactionSnapshot | None:
+        """A subclass's items need not match the stored ones, so it can only replace them all."""
+        keys = await to_thread.run_sync(self._keys)
+        history = await self.get_items(_ALL_COUNT)
+        items = list(dropwhile(is_pruned, history)) if is_pruned else history
+        if len(items) > limit:
+            return None
+
+        async def replace_suffix(start: int, output: list[TResponseInputItem]) -> bool:
+            if not keys or await to_thread.run_sync(self._keys) != keys:
+                return False
+            erased = await to_thread.run_sync(self._items.forgettable_ids, keys)
+            with suppress(NotYetDurable):  # the forget follows in the same log, and waits for both
+                await self.add_items([*items[:start], *output])
+            await to_thread.run_sync(self._items.forget_ids, erased)
+            return True
+
+        return _CompactionSnapshot(items, True, replace_suffix, tail_id=_TAIL_ID)
+
+    def _keys(self) -> list[str]:
+        return [memory["key"] for memory, _ in self._latest(None)]
 
     def _replace(
         self,

@@ -8,7 +8,7 @@ import sys
 from itertools import product
 from unittest.mock import MagicMock
 
-from agents import Agent, OpenAIResponsesCompactionSession, Runner
+from agents import Agent, OpenAIResponsesCompactionSession, RunConfig, Runner
 from agents.extensions.memory.encrypt_session import EncryptedSession
 from agents.testing import ScriptedModel, assistant_message
 from hive_client import Client, connect
@@ -62,6 +62,10 @@ STACKS = {
     "encryption inside": (HiveSession, lambda base, compact: compacting(encrypted(base), compact)),
     "subclass": (Wrapping, compacting),
     "encrypted subclass": (Wrapping, lambda *parts: encrypted(compacting(*parts))),
+    "subclass, encryption inside": (
+        Wrapping,
+        lambda base, compact: compacting(encrypted(base), compact),
+    ),
 }
 
 
@@ -90,37 +94,52 @@ async def check_each_step(hive, name, is_manual, summary_count):
         assert state[: len(old)] == old or state[-len(new) :] == new, (id, state)
 
 
-async def check_that_each_run_compacts_again(hive):
+async def check_that_each_run_compacts_again(hive, cls):
     summaries = messages("summary", 3)
     outputs = iter(summaries)
 
     async def compact(**_):
         return MagicMock(output=[next(outputs)], usage=None)
 
-    session = compacting(HiveSession("again", hive, NAMESPACE), compact)
+    session = compacting(cls(f"again {cls.__name__}", hive, NAMESPACE), compact)
     for summary in summaries:
         model = ScriptedModel([[assistant_message("Fine.")]])
         await Runner.run(Agent(name="a", model=model), "And now?", session=session)
         assert await session.get_items() == [summary]
 
 
-async def check_that_a_turn_of_another_caller_is_kept(hive):
-    other = HiveSession("shared", hive, NAMESPACE)
+async def check_that_a_turn_of_another_caller_is_kept(hive, cls):
+    id = f"shared {cls.__name__}"
+    other = cls(id, hive, NAMESPACE)
 
     async def compact(**_):
         await other.add_items(messages("late", 1))
         return MagicMock(output=messages("summary", 1), usage=None)
 
     await other.add_items(messages("turn", 2))
-    await compacting(HiveSession("shared", hive, NAMESPACE), compact).run_compaction()
+    await compacting(cls(id, hive, NAMESPACE), compact).run_compaction()
     assert await other.get_items() == messages("turn", 2) + messages("late", 1)
 
 
+async def check_that_a_turn_that_the_model_did_not_see_is_kept(hive, cls):
+    async def compact(**_):
+        return MagicMock(output=messages("summary", 1), usage=None)
+
+    session = compacting(cls(f"unseen {cls.__name__}", hive, NAMESPACE), compact)
+    await session.add_items(messages("turn", 3))
+    config = RunConfig(session_input_callback=lambda history, new: history[1:] + new)
+    model = ScriptedModel([[assistant_message("Fine.")]])
+    await Runner.run(Agent(name="a", model=model), "And now?", session=session, run_config=config)
+    assert await session.get_items() == messages("turn", 1) + messages("summary", 1)
+
+
 async def main(hive):
+    for cls in (HiveSession, Wrapping):
+        await check_that_a_turn_of_another_caller_is_kept(hive, cls)
+        await check_that_each_run_compacts_again(hive, cls)
+        await check_that_a_turn_that_the_model_did_not_see_is_kept(hive, cls)
     for case in product(STACKS, (True, False), (1, UNMARKED_COUNT_MAX + 1)):
         await check_each_step(hive, *case)
-    await check_that_each_run_compacts_again(hive)
-    await check_that_a_turn_of_another_caller_is_kept(hive)
 
 
 with connect(sys.argv[1]) as client:
