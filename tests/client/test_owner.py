@@ -153,6 +153,7 @@ def opening(monkeypatch):
 def test_a_cancelled_opening_does_not_keep_the_store(home, opening, ending):
     async def cancel(call):
         task = asyncio.ensure_future(call)
+        await asyncio.sleep(0)  # the next line may not yield, and a task must start to do anything
         await asyncio.to_thread(opening.has_lock.wait, PATIENCE_S)
         task.cancel()
         await asyncio.wait([task])
