@@ -30,7 +30,9 @@ def alias(name, other, org):
 def around(name, depth=1, direction="both"):
     arguments = (name, depth, direction)
     summarise = partial(first_page.around, *arguments)
-    return Query(results.neighbourhood, arguments, names=(name,), summarise=summarise)
+    return Query(
+        results.neighbourhood, arguments, names=(name,), summarise=summarise, has_depth=True
+    )
 
 
 def disagreements(name=None):

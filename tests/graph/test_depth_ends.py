@@ -3,7 +3,7 @@
 import pytest
 
 from hive.graph.model import Scope
-from hive.graph.query import results, walks
+from hive.graph.query import depth_ends, results, walks
 from hive.graph.query.paging import Pager, Query
 from hive.graph.query.view import View
 from hive.wire.randomness import Stream
@@ -13,7 +13,7 @@ from tests.support.tiers import first_by_default
 
 
 def paths(source, target, depth, direction="both"):
-    return Query(results.paths, (source, target, depth, direction))
+    return Query(results.paths, (source, target, depth, direction), has_depth=True)
 
 
 @pytest.mark.parametrize("seed", first_by_default(1, range(4)))
@@ -35,6 +35,22 @@ def test_walks_say_whether_a_greater_depth_would_find_more(index, seed, monkeypa
         found = {tuple(link["id"] for link in path["links"]) for path in page.items}
         assert found == oracle.paths(*ends, depth, direction)
         assert page.beyond_depth or found == oracle.paths(*ends, len(NAMES), direction)
+        with monkeypatch.context() as patch:
+            patch.setattr(depth_ends, "ISLAND_STEP_COUNT", 0)
+            page = Pager().page(index, scope, paths(*ends, depth, direction), 1_000, None)
+        assert page.beyond_depth or found == oracle.paths(*ends, len(NAMES), direction)
+
+
+def test_paths_in_a_large_graph_go_on_only_if_a_chain_does(index, monkeypatch):
+    feed(index, [fact(f"star|has|ray {number}") for number in range(600)])
+    query = paths("ray 1", "ray 2", 2)
+    assert ask(index, query).beyond_depth is False
+    feed(index, [fact("ray 2|r|behind the target")])
+    assert ask(index, query).beyond_depth is False
+    feed(index, [fact("ray 599|r|further")])
+    assert ask(index, query).beyond_depth is True
+    monkeypatch.setattr(depth_ends, "CHAIN_STEP_COUNT", 100)
+    assert ask(index, query).beyond_depth is None
 
 
 def test_only_links_that_pass_the_filters_go_on(index):

@@ -49,6 +49,11 @@ class Gathering:
     def left_s(self) -> float:
         return max(0.0, self._deadline - trio.current_time())
 
+    @property
+    def failed_prefixes(self) -> set[str]:
+        """Those that later rounds skip."""
+        return {prefix for prefix, is_asked in self._selection.items() if not is_asked}
+
     async def ask(
         self, question: Record, time_share: float = 1.0, sources: tuple[str, ...] = ()
     ) -> list[Findings]:
@@ -143,5 +148,5 @@ class Gathering:
             "complete": is_answered and not self.is_truncated and not self._lacks_deltas,
             "truncated": self.is_truncated,
             "prefixes": prefixes,
-            "holders": self._holders,
+            "holders": list(self._holders),
         }

@@ -7,8 +7,9 @@ was found, so it goes only to nodes that may hold that namespace (P7, P15).
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing
+from functools import partial
 from typing import Final
 
 import trio
@@ -31,6 +32,8 @@ STATEMENT_COUNT_MAX: Final = 20_000
 ROUND_COUNT_MAX: Final = 64
 ROUND_TIME_SHARE: Final = 0.6
 """Of the time left, so that one silent holder leaves time to follow the others' links."""
+BEYOND_LOOKUP_COUNTS: Final = (8, 64, *[LOOKUP_COUNT_MAX] * 14)
+"""The size of each round that looks beyond a walk's depth."""
 
 
 async def page_everywhere[T](
@@ -47,43 +50,91 @@ async def page_everywhere[T](
     """
     summarised = query
     query = query._replace(summarise=None)
-    fetched: dict[bytes, Delta] = {}
     with closing(PartialGraph()) as graph:
+        fetcher = _Fetcher(call, gathering, graph, scope, query.arguments)
         page, missing = await trio.to_thread.run_sync(graph.run, scope, query, count, cursor)
         for _ in range(ROUND_COUNT_MAX):
-            some = missing[:LOOKUP_COUNT_MAX]
-            learnt = {name for _, name in some if name not in query.arguments}
-            found_in = await trio.to_thread.run_sync(graph.sources, learnt)
-            lookups, sources = _next_batch(call, some, found_in)
-            question = GraphQuestion(
-                lookups=lookups,
-                as_of=pack_time(scope.as_of_ms),
-                valid_at=pack_time(scope.valid_at_ms),
-                relation=scope.relation or "",
-                include_invalidated=scope.include_invalidated,
-            )
-            findings = await gathering.ask(question, ROUND_TIME_SHARE, sources)
-            found = await paced_map(
-                lambda delta: (delta, delta_origin(call.node.trust, delta)),
-                (delta for each in findings for delta in each.deltas),
-            )
-            fetched.update((delta.id, delta) for delta, _ in found)
-            await trio.to_thread.run_sync(graph.add, question.lookups, found)
+            await fetcher.fetch(missing[:LOOKUP_COUNT_MAX])
             page, missing = await trio.to_thread.run_sync(graph.run, scope, query, count, cursor)
             if not missing or len(graph) >= STATEMENT_COUNT_MAX:
                 break
         if summarised.summarise and not cursor:
             page, _ = await trio.to_thread.run_sync(graph.run, scope, summarised, count, cursor)
-    if isinstance(page, StateError):
-        raise page
-    gathering.is_truncated |= bool(missing)
-    page = page._replace(truncated=page.truncated or gathering.is_truncated)
-    report = gathering.report()
+        if isinstance(page, StateError):
+            raise page
+        gathering.is_truncated |= bool(missing)
+        page = page._replace(truncated=page.truncated or gathering.is_truncated)
+        report = gathering.report()  # what follows cannot make the page less complete
+        if query.has_depth and not page.truncated:
+            look = partial(graph.look_beyond, scope, query, count, cursor)
+            page = page._replace(beyond_depth=await _goes_on(look, fetcher, gathering))
     if not (page.items or cursor):
         page = _with_leads_of(await call.node.graph.page(scope, summarised, count, None), page)
     if page.summary and page.truncated:
         page = page._replace(summary=as_lower_bounds(page.summary))
-    return page, report, fetched
+    return page, report, fetcher.deltas
+
+
+class _Fetcher:
+    """Adds the statements that holders have for some lookups to a partial graph."""
+
+    def __init__(
+        self,
+        call: Call,
+        gathering: Gathering,
+        graph: PartialGraph,
+        scope: Scope,
+        arguments: Collection[object],
+    ) -> None:
+        """The names among the query's `arguments` are the caller's, so any node may see them."""
+        self._call = call
+        self._gathering = gathering
+        self._graph = graph
+        self._scope = scope
+        self._arguments = arguments
+        self.deltas: dict[bytes, Delta] = {}
+
+    async def fetch(self, wanted: Sequence[Lookup]) -> None:
+        """One round. It asks only for the lookups that have the same audience as the first."""
+        call = self._call
+        scope = self._scope
+        learnt = {name for _, name in wanted if name not in self._arguments}
+        found_in = await trio.to_thread.run_sync(self._graph.sources, learnt)
+        lookups, sources = _next_batch(call, wanted, found_in)
+        question = GraphQuestion(
+            lookups=lookups,
+            as_of=pack_time(scope.as_of_ms),
+            valid_at=pack_time(scope.valid_at_ms),
+            relation=scope.relation or "",
+            include_invalidated=scope.include_invalidated,
+        )
+        findings = await self._gathering.ask(question, ROUND_TIME_SHARE, sources)
+        found = await paced_map(
+            lambda delta: (delta, delta_origin(call.node.trust, delta)),
+            (delta for each in findings for delta in each.deltas),
+        )
+        self.deltas.update((delta.id, delta) for delta, _ in found)
+        await trio.to_thread.run_sync(self._graph.add, question.lookups, found)
+
+
+async def _goes_on(
+    look: Callable[[], tuple[bool | None, list[Lookup]]], fetcher: _Fetcher, gathering: Gathering
+) -> bool | None:
+    """Whether links of the answering nodes go on beyond a walk's depth; None if that stays unknown.
+
+    One link decides it, and a whole further level can be far larger than the answer. So the rounds
+    start with a few lookups.
+    """
+    failed_before = gathering.failed_prefixes
+    goes_on, missing = await trio.to_thread.run_sync(look)
+    for lookup_count in BEYOND_LOOKUP_COUNTS:
+        if not missing:
+            break
+        await fetcher.fetch(missing[:lookup_count])
+        goes_on, missing = await trio.to_thread.run_sync(look)
+        if gathering.is_truncated or not gathering.failed_prefixes <= failed_before:
+            return goes_on or None
+    return goes_on
 
 
 def _with_leads_of[T](local: Page[T], page: Page[T]) -> Page[T]:

@@ -10,8 +10,10 @@ from hive.graph.query.view import PAUSE_STEP_COUNT
 from hive.graph.query.walks import NEAR_ENDS, Graph, Trail
 from hive.graph.words import ID
 
-PATH_STEP_COUNT: Final = 2_000
-"""The steps that may be spent on finding out that no longer path exists."""
+ISLAND_STEP_COUNT: Final = 1_000
+ISLAND_PATH_STEP_COUNT: Final = 2_000
+CHAIN_STEP_COUNT: Final = 50_000
+"""The steps for finding a small island, a longer path on it, and a longer chain elsewhere."""
 
 
 def has_further_links(graph: Graph, trail: Trail, direction: Direction) -> bool:
@@ -36,14 +38,19 @@ def has_further_links(graph: Graph, trail: Trail, direction: Direction) -> bool:
     return False
 
 
-def has_longer_path(
+def has_further_paths(
     graph: Graph, source: str, target: str, depth: int, direction: Direction
-) -> bool:
-    """False if no path has more than `depth` links. True if one has, or if many links go on."""
-    links = graph.island(source, target, direction, PATH_STEP_COUNT // 2)
-    if links is None:
-        return True
-    with graph.view.trying(PATH_STEP_COUNT):
-        paths = graph.hop_paths(source, target, len(links), direction, depth + 1, links)
-        return any(paths)
-    return True
+) -> bool | None:
+    """Whether a search for paths would go on beyond its depth; None if its steps cannot tell.
+
+    It does if a chain from the source has more than `depth` links. That chain need not lead to the
+    target, because finding out costs as much as a search without a depth. But if one end is on a
+    small island, this search is made.
+    """
+    view = graph.view
+    if (links := graph.island(source, target, direction, ISLAND_STEP_COUNT)) is not None:
+        with view.trying(ISLAND_PATH_STEP_COUNT):
+            return any(graph.hop_paths(source, target, len(links), direction, depth + 1, links))
+    with view.trying(CHAIN_STEP_COUNT):
+        return graph.has_chain(source, target, depth + 1, direction)
+    return None

@@ -53,7 +53,7 @@ class Undecoded[T](NamedTuple):
 class DepthEnd(NamedTuple):
     """Follows the last result of a walk that has a depth. `goes_on` looks beyond that depth."""
 
-    goes_on: Callable[[], bool]
+    goes_on: Callable[[], bool | None]
     key: bytes = b""
 
 
@@ -94,6 +94,8 @@ class Query[T](NamedTuple):
     """The names in an item from which the query continues."""
     reads_new_links: bool = False
     """Whether a new link can only add a result, at its place in the order of stamps."""
+    has_depth: bool = False
+    """Whether its last page must say if links go on beyond its depth."""
 
 
 def cursor_name[T](query: Query[T], scope: Scope) -> bytes:
@@ -113,13 +115,11 @@ class Pager(SuspendedQueries):
         self,
         view: Callable[[GraphIndex, Scope, int], View] = View,
         pause: Callable[[], None] = lambda: None,
-        look_beyond: Callable[[DepthEnd], bool | None] = lambda end: end.goes_on(),
     ) -> None:
         """Queries call `pause` regularly. Meanwhile others may run, and rows may be added."""
         super().__init__()
         self._view = view
         self._pause = pause
-        self._look_beyond = look_beyond
 
     def sharing(self, index: GraphIndex) -> Sharing:
         """For a query that starts now."""
@@ -180,9 +180,9 @@ class Pager(SuspendedQueries):
             return Page(values, digest.hex(), None, truncated=True)
         if not isinstance(item, Item | Undecoded):
             page = Page(values, digest.hex(), None, truncated=False)
-            if item is not None:
+            if item is not None and query.has_depth:
                 with running.views[0].trying(STEP_COUNT_MAX):
-                    page = page._replace(beyond_depth=self._look_beyond(item))
+                    page = page._replace(beyond_depth=item.goes_on())
             return page
         cursor = write_cursor(name, digest, key)
         if not query.seeks:

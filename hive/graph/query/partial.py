@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from hive.errors import StateError
 from hive.graph.model import Edge, Origin, Scope
-from hive.graph.query.paging import DepthEnd, Page, Pager, Query
+from hive.graph.query.paging import Page, Pager, Query
 from hive.graph.query.view import End, NameUse, Naming, View, WorkLimitReached
 from hive.graph.storage.deltas import Deltas, FetchedDeltas
 from hive.graph.storage.index import GraphIndex
@@ -175,21 +175,35 @@ class PartialGraph:
     ) -> tuple[Page[T] | StateError, list[Lookup]]:
         """The page so far, or the error of a cursor not yet reached, and the lookups to fetch."""
         lookups: dict[Lookup, None] = {}
-        scope = replace(scope, namespaces=tuple((name, 0) for name in self.index.spaces))
-
-        def look_beyond(end: DepthEnd) -> bool | None:
-            """Uses only what is fetched, because one more level can be far larger."""
-            needed = dict(lookups)
-            goes_on = end.goes_on()
-            is_whole = not any(map(self.lacks, lookups))
-            lookups.clear()
-            lookups.update(needed)
-            return goes_on if goes_on or is_whole else None
-
-        pager = Pager(view=partial(_RecordingView, lookups), look_beyond=look_beyond)
         page: Page[T] | StateError
         try:
-            page = pager.page(self.index, scope, query, count, cursor)
+            page = self._page(lookups, scope, query._replace(has_depth=False), count, cursor)
         except StateError as error:
             page = error
-        return page, [each for each in lookups if each not in self._fetched]
+        return page, list(filter(self.lacks, lookups))
+
+    def look_beyond(
+        self, scope: Scope, query: Query[T], count: int, cursor: str | None
+    ) -> tuple[bool | None, list[Lookup]]:
+        """For the last page of a walk: its `beyond_depth`, or None and the lookups to fetch."""
+        lookups: dict[Lookup, None] = {}
+        try:
+            goes_on = self._page(lookups, scope, query, count, cursor).beyond_depth
+        except StateError:  # a holder has sent a statement that changes the earlier pages
+            return None, []
+        if goes_on is False and (missing := list(filter(self.lacks, lookups))):
+            return None, missing
+        return goes_on, []
+
+    def _page(
+        self,
+        lookups: dict[Lookup, None],
+        scope: Scope,
+        query: Query[T],
+        count: int,
+        cursor: str | None,
+    ) -> Page[T]:
+        """Adds the lookups that the query makes to `lookups`."""
+        scope = replace(scope, namespaces=tuple((name, 0) for name in self.index.spaces))
+        pager = Pager(view=partial(_RecordingView, lookups))
+        return pager.page(self.index, scope, query, count, cursor)

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final, TypedDict
 
 from hive.graph.model import Direction, Edge, Hop, Link, format_time
-from hive.graph.query.depth_ends import has_further_links, has_longer_path
+from hive.graph.query.depth_ends import has_further_links, has_further_paths
 from hive.graph.query.paging import DepthEnd, Item, Undecoded
 from hive.graph.query.walks import Graph, Trail
 from hive.graph.shapes import LinkView
@@ -77,7 +77,7 @@ def paths(
 ) -> Iterator[Undecoded[PathView] | DepthEnd]:
     for path in graph.hop_paths(source, target, depth, direction):
         yield Undecoded(_group_key(path), path, _path_item)
-    yield DepthEnd(partial(has_longer_path, graph, source, target, depth, direction))
+    yield DepthEnd(partial(has_further_paths, graph, source, target, depth, direction))
 
 
 def _path_item(graph: Graph, path: Sequence[Link]) -> Item[PathView]:

@@ -331,6 +331,30 @@ class Graph:
             if length >= length_min:
                 yield from extend((), (source,), {source}, length)
 
+    def has_chain(self, source: str, target: str, length: int, direction: Direction) -> bool:
+        """Whether so many links lead on from the source, with the target at most at their end.
+
+        Like a path, the chain repeats no entity. Every path of that length or more begins with one.
+        """
+
+        def extend(names: Sequence[str], visited: set[str], left: int) -> bool:
+            passed = visited.union(*map(self.followed, names))
+            crossed = list(self._crossed(names, visited | {target})) if left < length else []
+            tried: set[tuple[str, ...]] = set()
+            for step in chain(self._steps(names, direction), self._across(crossed, direction)):
+                reached = self._reached(step)
+                is_loop = step.near in crossed and step.near in reached
+                if is_loop or reached in tried or not visited.isdisjoint(reached):
+                    continue
+                tried.add(reached)
+                if left == 1:
+                    return True
+                if target not in reached and extend(reached, passed.union(reached), left - 1):
+                    return True
+            return False
+
+        return extend((source,), {source}, length)
+
     def conflicts(self, entity: str | None) -> Iterator[Conflict]:
         """The contradictions about one subject, or about all in order of their names."""
         reported: set[tuple[int, ...]] = set()

@@ -151,11 +151,17 @@ def test_graph_queries_follow_links_across_holders(tmp_path, monkeypatch):
                 ("kg_timeline", {"entity": "A"}),
                 ("find_paths", {"source": "A", "target": "E"}),
                 ("kg_contradictions", {"valid_at": "2026"}),
+                ("kg_query", {"entity": "A"}),
+                ("kg_query", {"entity": "A", "depth": 4}),
+                ("kg_query", {"entity": "A", "org": "acme"}),
+                ("find_paths", {"source": "A", "target": "E", "depth": 1}),
+                ("find_paths", {"source": "A", "target": "D", "depth": 3}),
             ]
             far = [await corp.call(name, **given, **FAR) for name, given in queries]
             assert [each["id"] for each in far[0]["links"]] == path
             assert [each["length"] for each in far[3]["paths"]] == [4]
             assert len(far[4]["contradictions"]) == 1
+            assert [each["beyond_depth"] for each in far[5:]] == [True, False, False, True, False]
             page = partial(corp.call, "kg_query", entity="A", depth=5, count=3, **FAR)
             assert (await page(cursor=(await page())["cursor"]))["digest"] == far[0]["digest"]
 
@@ -173,8 +179,8 @@ def test_graph_queries_follow_links_across_holders(tmp_path, monkeypatch):
                 del answer["reach"]
                 local = await corp.call(name, **given)
                 local.pop("at_other_times", None)  # holders do not send the links that it counts
-                if "beyond_depth" in answer:  # nor those beyond the depth
-                    assert answer.pop("beyond_depth") in (local.pop("beyond_depth"), None)
+                if answer.pop("other_relations", None):  # it counts those too
+                    del local["other_relations"]
                 assert local == answer
 
     run(main)
