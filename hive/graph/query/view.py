@@ -668,9 +668,9 @@ class View:
 
     def with_variants(self, names: Iterable[str]) -> set[str]:
         """`may_have_variants` for a batch of names."""
-        sql = """SELECT value ->> 1 FROM json_each(?) WHERE EXISTS (
-            SELECT 1 FROM spellings WHERE key = value ->> 0 AND name != value ->> 1)"""
-        keyed = [(key_of(plain_spelling(name)), name) for name in names]
+        sql = """SELECT j.key FROM json_each(?) j WHERE EXISTS (
+            SELECT 1 FROM spellings s WHERE s.key = j.value AND s.name != j.key)"""
+        keyed = {name: key_of(plain_spelling(name)) for name in names}
         return {name for (name,) in self._index.db.execute(sql, (json.dumps(keyed),))}
 
     def _spelled_like(self, name: str, is_wanted: Callable[[str], bool]) -> list[NameUse]:
