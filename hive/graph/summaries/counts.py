@@ -7,7 +7,7 @@ the organisations in turn. So one that writes many links or relations hides noth
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Collection, Hashable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import chain, islice
@@ -18,7 +18,7 @@ from hive.graph.marks import in_turns, stance_of
 from hive.graph.model import Direction, Edge, Link, Origin
 from hive.graph.query.view import View, WorkLimitReached
 from hive.graph.query.walks import NEAR_ENDS, Graph, LinkLookup
-from hive.graph.shapes import EntityCount, RelationCount, Summary
+from hive.graph.shapes import EntityCount, LinkView, RelationCount, Summary
 from hive.graph.summaries.sample import Batch, LinkRow, Quota, Sample
 from hive.graph.words import ID, plain_spelling, relation_spelling
 from hive.memory.stored_text import INDEX, stored
@@ -72,8 +72,10 @@ _Group = tuple[str, str, int]
 class Tally:
     """The counts of the links that were read from a view."""
 
-    def __init__(self, view: View) -> None:
+    def __init__(self, view: View, shown_orgs: Collection[str] = ()) -> None:
+        """The `shown_orgs` have links on the page, so they need no examples."""
         self._view = view
+        self._shown_orgs = shown_orgs
         self._groups = _Ranking[_Group]()
         self._facts: dict[_Group, set[object]] = defaultdict(set)
         self._link_count = 0
@@ -109,10 +111,12 @@ class Tally:
     def add_examples(self, rows: Sequence[LinkRow], depth: int = 0, via: str = "") -> None:
         """Loads the links of a batch that are among their organisation's first."""
         origins = self._view.index.origins
-        if self._example_count == EXAMPLES_PER_ORG * len(self._view.index.orgs):
+        absent_count = len(self._view.index.orgs) - len(self._shown_orgs)
+        if self._example_count == EXAMPLES_PER_ORG * absent_count:
             return
         wanted: list[int] = []
-        for org in {origins[number].org for number in set(map(itemgetter(1), rows))}:
+        orgs = {origins[number].org for number in set(map(itemgetter(1), rows))}
+        for org in orgs.difference(self._shown_orgs):
             if missing_count := EXAMPLES_PER_ORG - len(self.examples.get(org, ())):
                 own = (row[0] for row in rows if origins[row[1]].org == org)
                 wanted += islice(own, missing_count)
@@ -181,14 +185,14 @@ def as_lower_bounds(summary: Summary) -> Summary:
 
 
 def count_around(
-    sample: Sample, entity: str, depth: int, direction: Direction, shown_count: int = 0
+    sample: Sample, entity: str, depth: int, direction: Direction, shown: Sequence[LinkView] = ()
 ) -> Tally:
     """Counts the links within `depth` hops of an entity.
 
-    Three hops can reach much of a graph, so there it stops after the `shown_count` of the page.
+    Three hops can reach much of a graph, so there it stops after as many as the page has `shown`.
     The total is then a lower bound anyway, so the second hop gets only a small quota.
     """
-    walk = _CountingWalk(sample, entity, direction, shown_count)
+    walk = _CountingWalk(sample, entity, direction, shown)
     with suppress(WorkLimitReached):  # the tally then says that it is incomplete
         for distance in range(1, depth + 1):
             walk.count_level(distance, is_last=distance == depth)
@@ -204,12 +208,14 @@ def count_around(
 class _CountingWalk:
     """Makes the lookups of `Graph.hops_within` in a sample, and counts their rows by the batch."""
 
-    def __init__(self, sample: Sample, start: str, direction: Direction, shown_count: int) -> None:
-        self.tally = Tally(sample)
+    def __init__(
+        self, sample: Sample, start: str, direction: Direction, shown: Sequence[LinkView]
+    ) -> None:
+        self.tally = Tally(sample, {link["org"] for link in shown})
         self._sample = sample
         self._graph = Graph(sample)
         self._direction = direction
-        self._shown_count = shown_count
+        self._shown_count = len(shown)
         self._frontier = [start]
         self._reached: list[str] = []
         """The names that this level has led to, in order and with repeats."""

@@ -35,7 +35,7 @@ def around(
 ) -> Summary:
     view = graph.view
     sample = Sample(view, view.scope, counts.ENTITY_QUOTA)
-    tally = counts.count_around(sample, entity, depth, direction, len(page.items))
+    tally = counts.count_around(sample, entity, depth, direction, page.items)
     return tally.summary() | leads(entity, graph, page) | _crowded_out(graph, tally, page)
 
 
