@@ -30,8 +30,9 @@ from statistics import quantiles
 from time import perf_counter
 from typing import Final, NamedTuple
 
+from hive.batches import batched
 from hive.client.client import Client
-from hive.importers.links import LinkFile
+from hive.importers.links import BATCH_COUNT, LinkFile, link_argument
 from hive.node import clocks
 from hive.testbed.any_release import connect_any_release
 from hive.wire.randomness import Stream
@@ -201,15 +202,15 @@ def _import(
 ) -> None:
     content = "\n".join(map(",".join, [("subject", "relation", "object"), *links])).encode()
     source = LinkFile("links.csv", content)
-    batches: list[object] = []
+    arguments: list[dict[str, object]] = []
     timings.take("parsing", os.getpid(), source.check)
-    timings.take("parsing", os.getpid(), lambda: batches.extend(source.batches()))
+    timings.take("parsing", os.getpid(), lambda: arguments.extend(map(link_argument, source)))
 
     def call(operation: str, **arguments: object) -> None:
         for name, node in nodes.items():
             timings.take(name, node.pid, partial(node.client.call, operation, **arguments))
 
-    for batch in batches:
+    for batch in batched(arguments, BATCH_COUNT):
         call("link_many", links=batch)
     call("kg_links", count=1)  # waits for the graph index
     call("taxonomy")  # and for the search index, which reads the same rows
