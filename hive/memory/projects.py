@@ -109,6 +109,10 @@ class Project(NamedTuple):
         """Where its conversations are captured."""
         return f"{self.personal}/{CONVERSATIONS}/{self.name}".rstrip("/")
 
+    def unshared(self) -> Project:
+        """The project as an agent sees it that has no rights in its shared namespace."""
+        return self._replace(bound="")
+
     def has_left(self, namespace: str) -> bool:
         """Whether the project was once shared in this namespace, and no longer is."""
         is_current = covers_namespace(self.namespace, namespace)

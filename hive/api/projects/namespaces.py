@@ -24,7 +24,7 @@ class Description(NamedTuple):
 
     names: list[str]
     """The result of `names_in_project`."""
-    left: list[str]
+    left_names: list[str]
     """Those of `names` in which the project is no longer shared, including the paused ones."""
     paused: list[str]
     left_at_ms: int | None
@@ -43,7 +43,7 @@ def describe(call: Call, namespace: str) -> Description:
     counterparts = _counterparts(call, namespace)
     return Description(
         names=list(counterparts),
-        left=[name for name, is_left in counterparts.items() if is_left],
+        left_names=[name for name, is_left in counterparts.items() if is_left],
         paused=[name for name in counterparts if _is_paused_in_any_project(call, name)],
         left_at_ms=_left_at_ms(call, namespace) if counterparts.get(namespace) else None,
         is_shared=call.node.relocator.is_shared(namespace),
@@ -66,7 +66,7 @@ def project_named(call: Call, name: str) -> Project:
     project = project_of(call.node, call.node.projects.named(name), own.personal)
     if not project.bound or call.sees_everything or call.allows(RECALL, project.bound):
         return project
-    return project if own.namespace in project.closed else project._replace(bound="")
+    return project if own.namespace in project.closed else project.unshared()
 
 
 def present_name(call: Call, name: str) -> str:
