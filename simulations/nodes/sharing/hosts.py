@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import zlib
 from typing import Any
+from unittest.mock import patch
 
 import trio
 
@@ -12,6 +13,7 @@ from hive.client.client import Client
 from hive.importers.destinations import Destinations
 from hive.importers.earlier import Marks, marks_file
 from hive.importers.files import read_all
+from hive.importers.rows.locating import renames
 from hive.importers.rows.planning import Reason
 from hive.importers.scope import Scope
 from hive.importers.unchanged import unchanged_files
@@ -128,4 +130,6 @@ class Host:
             last = document.item_places()[-1:]
             return any(place in last and why == Reason.SUBJECT for place, why in withheld)
 
-        return await trio.to_thread.run_sync(run)
+        # The file's real inode and modification time would differ in a replay.
+        with patch.object(renames, "digest_of", lambda *_: digest_of(f"{file.name} {paragraphs}")):
+            return await trio.to_thread.run_sync(run)
