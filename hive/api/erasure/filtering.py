@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Container, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
@@ -17,6 +17,7 @@ from hive.api.cut_off.lookup import matching_cut_off
 from hive.api.erasure.pending import own_open_writes, with_drafts
 from hive.api.erasure.rights import may_forget
 from hive.api.erasure.selection import Match, stored_in
+from hive.api.erasure.statements import statements_in
 from hive.api.lookup import current_in, life_of, version_ids
 from hive.api.memories.imported import imported_from
 from hive.api.outbox import Queued
@@ -103,11 +104,8 @@ class ForgetFilter:
         `reach` has the queued writes that the caller may forget, also those that it cannot see.
         """
         call, own = self._call, self._call.node.own.org
-        queued = [
-            x for x in reach.writes.values() if covers_namespace(self._prefix, x.write.namespace)
-        ]
-        replaced = {x.base for x in queued if x.content and x.id not in call.memories.writes}
-        last = [x.held for x in queued if x.id in call.memories.writes or x.id not in replaced]
+        queued = self._queued_in(reach)
+        last = list(self.last_writes(reach).values())
         async with aclosing(self._candidates(last)) as found:
             async for held, is_alone in found:
                 is_done = held.delta.id in self._decided or queued_forget_of(call, held)
@@ -135,25 +133,39 @@ class ForgetFilter:
                     if not queued_forget_of(call, held):
                         yield [held]
 
-    async def retest(self, update: Held) -> tuple[list[Held], bool]:
-        """The versions of a memory that changed after `groups` began, and whether it matches."""
+    def _queued_in(self, reach: MemoryReader) -> list[Queued]:
+        writes = reach.writes.values()
+        return [x for x in writes if covers_namespace(self._prefix, x.write.namespace)]
+
+    def last_writes(self, reach: MemoryReader) -> dict[DeltaId, Held]:
+        """The queued writes to test: those that the caller sees, and the last of the others."""
+        seen = self._call.memories.writes
+        queued = self._queued_in(reach)
+        replaced = {write.base for write in queued if write.content and write.id not in seen}
+        return {x.id: x.held for x in queued if x.id in seen or x.id not in replaced}
+
+    async def retest(self, update: Held, unsent: Container[DeltaId]) -> tuple[list[Held], bool]:
+        """The versions of a memory that changed after `groups` began, and whether it matches.
+
+        `unsent` is the present result of `last_writes`.
+        """
         versions = await stored_versions(self._call, update)
         outdated = await self._outdated(versions)
         self._of_source = None  # it lacks the new version
         for held in versions:
-            if held.delta.id not in outdated and await self._is_match(held):
+            if held.delta.id not in outdated and await self._is_match(held, unsent):
                 self._decided.update(version.delta.id for version in versions)
                 return versions, True
         return versions, False
 
-    async def _is_match(self, held: Held) -> bool:
+    async def _is_match(self, held: Held, unsent: Container[DeltaId]) -> bool:
         """What `groups` decides about one version."""
         call = self._call
         header = held.delta.header
         if not self._is_candidate(held) or queued_forget_of(call, held):
             return False
         wanted = await self._index_filter()
-        if held.delta.id in call.memories.writes:
+        if held.delta.id in unsent:
             found = await call.memories.passing([held], wanted)
         else:
             after = header.hlc + 1, DeltaId(bytes(DIGEST_BYTES))
@@ -236,13 +248,12 @@ class ForgetFilter:
     async def _others(self, *, needs_graph: bool = False) -> AsyncGenerator[Match]:
         call = self._call
         namespaces: Sequence[str] = call.namespaces(self._prefix)
-        if needs_graph or not self.ignores_content:
-            namespaces = await self._with_graph(namespaces)
         imported = None
         if self._wanted.source is not None:
             imported = (await self._imported()).links
             namespaces = sorted(set(imported.values()).intersection(namespaces))
-        async with aclosing(stored_in(call, self._prefix, namespaces)) as stored:
+        takes_any_kind = self.ignores_content and not needs_graph
+        async with aclosing(self._stored(namespaces, takes_any_kind=takes_any_kind)) as stored:
             async for match in stored:
                 header = match.held.delta.header
                 is_memory = header.kind in MEMORY_KINDS
@@ -257,12 +268,22 @@ class ForgetFilter:
                 if is_new and self._is_by(match.org, header.author):
                     yield match
 
-    async def _with_graph(self, namespaces: Sequence[str]) -> list[str]:
-        """Spares a forget from reading the logs of namespaces that have only memories."""
-        return await self._call.node.graph.read_always(
-            lambda index: [name for name in namespaces if name in index.lanes],
-            need=Need(namespaces),
-        )
+    async def _stored(
+        self, namespaces: Sequence[str], *, takes_any_kind: bool
+    ) -> AsyncGenerator[Match]:
+        """The statements come first, so that only the last call of a large forget reads the logs.
+
+        Only the logs have the entries that no index can read.
+        """
+        seen: set[DeltaId] = set()
+        async with aclosing(statements_in(self._call, self._prefix, namespaces)) as statements:
+            async for match in statements:
+                seen.add(match.id)
+                yield match
+        logs = namespaces if takes_any_kind else ()
+        async with aclosing(stored_in(self._call, self._prefix, logs, seen)) as others:
+            async for match in others:
+                yield match
 
     async def _imported(self) -> Imported:
         if self._of_source is None:

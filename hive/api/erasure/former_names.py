@@ -6,38 +6,42 @@ namespace can have other projects' and colleagues' memories.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import aclosing
 
 from hive.api.calls.call import Call
 from hive.api.erasure.filtering import ForgetFilter
-from hive.api.erasure.rights import forgettable
+from hive.api.erasure.rights import may_forget
 from hive.api.projects.erasure import all_copies
-from hive.errors import ConfigError, NotPermitted
+from hive.errors import ConfigError
 from hive.memory.deltas.log import Held
+from hive.wire.ids import DeltaId
+
+
+async def matches_in_present(call: Call, selector: ForgetFilter, count_max: int) -> list[DeltaId]:
+    """The last version of each match that the caller could forget. It needs no lock.
+
+    `selector` is the filter in the present namespace.
+    """
+    found: list[DeltaId] = []
+    async with aclosing(selector.groups(call.memories)) as groups:
+        async for group in groups:
+            if may_forget(call, group):
+                found.append(group[-1].delta.id)
+            if len(found) == count_max:
+                break
+    return found
 
 
 async def require_nothing_left(
-    call: Call, present: str, selector: ForgetFilter, erased: Sequence[Held]
+    call: Call, present: str, matches: Iterable[DeltaId], erased: Sequence[Held]
 ) -> None:
-    """Raises `ConfigError` if the caller could forget a match in `present` that would stay.
-
-    `selector` is the filter in that namespace. The copies of `erased` go with them.
-    """
+    """Raises `ConfigError` unless each of `matches_in_present` is a copy of one of `erased`."""
     reached = {id for copies in await all_copies(call, erased) for id in copies.deltas}
-    async with aclosing(selector.groups(call.memories)) as groups:
-        async for group in groups:
-            if group[-1].delta.id not in reached and _may_forget(call, group):
-                raise ConfigError(
-                    f"{call.scope.name} is a former name of {present}, where more memories match; "
-                    "nothing was erased",
-                    hint=f"forget with the namespace {present}, and then repeat this call",
-                )
-
-
-def _may_forget(call: Call, group: list[Held]) -> bool:
-    try:
-        forgettable(call, group)
-    except NotPermitted:
-        return False
-    return True
+    left = (call.get(id) for id in matches if id not in reached)
+    if any(held and held.delta.body and held.delta.id not in reached for held in left):
+        raise ConfigError(
+            f"{call.scope.name} is a former name of {present}, where more memories match; "
+            "nothing was erased",
+            hint=f"forget with the namespace {present}, and then repeat this call",
+        )

@@ -9,7 +9,7 @@ scope that the term names, and pending writes.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Container, Iterator, Sequence
 from contextlib import aclosing
 from dataclasses import field, replace
 from itertools import chain, islice
@@ -48,7 +48,7 @@ from hive.node.presentation.erased_scopes import shown_name
 from hive.node.runtime.followers.graph_indexer import need_of
 from hive.policy.actions import Action
 from hive.store.lmdb.erasure.body_scan import scan_bodies
-from hive.store.lmdb.row_search import live_in
+from hive.store.lmdb.row_search import live_ids
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import HLC_MAX, Hlc, hlc_wall_ms
@@ -150,11 +150,23 @@ async def _in_scope(
     return found
 
 
-async def stored_in(call: Call, prefix: str, namespaces: Sequence[str]) -> AsyncGenerator[Match]:
-    """The erasable deltas with a body in these namespaces, and those outside the logs."""
+async def stored_in(
+    call: Call, prefix: str, namespaces: Sequence[str], known: Container[DeltaId] = ()
+) -> AsyncGenerator[Match]:
+    """The erasable deltas with a body in these namespaces, and those outside the logs.
+
+    It does not read the `known` ones from the logs.
+    """
     store = call.node.store
-    logs = (live_in(store, name) for name in namespaces)
-    deltas = chain(chain.from_iterable(logs), call.node.places.copies())
+    ids = (id for name in namespaces for id in live_ids(store, name) if id not in known)
+    deltas = chain(filter(None, map(store.delta, ids)), call.node.places.copies())
+    while page := await trio.to_thread.run_sync(lambda: list(islice(deltas, PAGE_COUNT))):
+        for match in await erasable_among(call, prefix, page):
+            yield match
+
+
+async def erasable_among(call: Call, prefix: str, deltas: Sequence[Held]) -> list[Match]:
+    """Those that have a body, may be erased, and are visible to the caller."""
 
     def judge(held: Held) -> Match | None:
         header = held.delta.header
@@ -162,9 +174,7 @@ async def stored_in(call: Call, prefix: str, namespaces: Sequence[str]) -> Async
         is_wanted = is_erasable and covers_namespace(prefix, header.namespace)
         return match_of(call, held) if is_wanted and _may_see(call, held) else None
 
-    while page := await trio.to_thread.run_sync(lambda: list(islice(deltas, PAGE_COUNT))):
-        for match in filter(None, await paced_map(judge, page)):
-            yield match
+    return list(filter(None, await paced_map(judge, deltas)))
 
 
 def _may_see(call: Call, held: Held) -> bool:

@@ -39,9 +39,19 @@ def referring_to(node: Node, ids: Iterable[DeltaId], writes: Iterable[Queued]) -
     return [write for write in writes if not wanted.isdisjoint(map(real_id, named_by(write)))]
 
 
-def change_mark(node: Node) -> object:
-    """Another object after each change of the outbox."""
-    return node.outbox.changed
+class OutboxChanges:
+    """Follows the outbox from the moment of its construction."""
+
+    def __init__(self, node: Node) -> None:
+        self._outbox = node.outbox
+        self._known = dict(node.outbox.entries)
+
+    def take(self) -> list[Queued]:
+        """The writes that were added, amended or removed since the last call."""
+        before = self._known
+        self._known = dict(self._outbox.entries)
+        removed = [write for id, write in before.items() if id not in self._known]
+        return removed + [write for id, write in self._known.items() if before.get(id) is not write]
 
 
 async def remove_obsolete(node: Node) -> None:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from itertools import islice, takewhile
+from contextlib import suppress
+from itertools import islice
+from operator import indexOf
 from typing import Final
 
 from hive.memory.deltas.log import Held, State
@@ -25,6 +27,8 @@ JOINED_COUNT: Final = 64
 """Single bodies that are tested together."""
 _TIME_KEY_COUNT: Final = 2_048
 """The keys of the time index that one snapshot reads."""
+_SKIPPED_COUNT: Final = 65_536
+"""The keys of erased deltas that one snapshot passes over."""
 
 
 Matcher = Callable[[bytes], bool]
@@ -98,23 +102,33 @@ def without_body(reader: LmdbReader, ids: Iterable[DeltaId]) -> set[DeltaId]:
         return {id for id in ids if not has_body(id_index.row_of(txn, tables, id))}
 
 
-def live_in(reader: LmdbReader, namespace: str) -> Iterator[Held]:
+def live_ids(reader: LmdbReader, namespace: str) -> Iterator[DeltaId]:
     """A namespace's deltas that are neither forgotten nor void, oldest first.
 
-    The time index has each delta's state, so no other delta is read.
+    The time index has each delta's state, so no delta is read.
     """
+    start: bytes | None = b""
+    while start is not None:
+        ids, start = _live_page(reader, namespace, start)
+        yield from ids
+
+
+def _live_page(
+    reader: LmdbReader, namespace: str, start: bytes
+) -> tuple[list[DeltaId], bytes | None]:
+    """Also returns where the next page starts, as a key without its namespace."""
     live = bytes((State.LIVE,))
-    after = b""
-    while page := _time_page(reader, namespace, after):
-        after = page[-1][0]
-        ids = (split_time_key(key)[2] for key, state in page if state == live)
-        yield from filter(None, map(reader.delta, ids))
-
-
-def _time_page(reader: LmdbReader, namespace: str, after: bytes) -> list[tuple[bytes, bytes]]:
+    ids: list[DeltaId] = []
     with reader.view() as (txn, tables), txn.cursor(db=tables.times) as cursor:
         space = txn.get(space_name(namespace), db=tables.spaces)
-        if space is None or not cursor.set_range(space + after[len(space) :] + b"\0"):
-            return []
-        entries = takewhile(lambda entry: entry[0].startswith(space), cursor)
-        return list(islice(entries, _TIME_KEY_COUNT))
+        if space is None or not cursor.set_range(space + start):
+            return [], None
+        states = islice(cursor.iternext(keys=False), _SKIPPED_COUNT)
+        with suppress(ValueError):  # `states` has no further live delta
+            while len(ids) < _TIME_KEY_COUNT:
+                indexOf(states, live)  # moves the cursor, without a Python step for each key
+                if not cursor.key().startswith(space):
+                    break
+                ids.append(split_time_key(cursor.key())[2])
+        last = cursor.key()
+        return ids, last[len(space) :] + b"\0" if last.startswith(space) else None

@@ -7,10 +7,13 @@ import shlex
 import pytest
 
 from hive import ConfigError, NotPermitted, connect, initialise
+from hive.api.erasure.filtering import ForgetFilter
 from hive.api.erasure.other_types import with_other_types
 from hive.api.erasure.steps import matching
 from hive.api.service import Api
 from hive.store.lmdb.reader import LmdbReader
+from tests.api.erasure.erasure_world import Client, scenario
+from tests.support.node import offline
 
 _numbers = itertools.count()
 
@@ -74,6 +77,14 @@ def test_a_value_in_the_other_type_is_refused_with_a_list_as_the_hint(hive, spac
         assert len(done["targets"]) == count
 
 
+def test_a_partners_value_in_the_other_type_refuses_nothing():
+    @scenario
+    async def _(world, one, two):
+        await Client(world, "bell-1").write("An order", "commons/orders", metadata={"order": 1042})
+        await world.settle()
+        assert not (await one.forget_matching(where={"order": "1042"}))["targets"]
+
+
 @pytest.mark.parametrize(
     ("where", "others"),
     [
@@ -109,6 +120,38 @@ def test_memories_that_change_during_the_scan_are_tested_again(hive, space, monk
     taken = sorted(target["text"] for target in done["targets"])
     assert taken == ["Another plan", "Note", "Note", "Plan"]
     assert texts(hive, space) == ["Signed offer"]
+
+
+def test_a_change_of_the_outbox_does_not_repeat_the_scan(monkeypatch):
+    @offline.run
+    async def _(world, laptop, office):
+        async def write(node, text, tag):
+            return (await node("remember", text=text, tags=[tag]))["id"]
+
+        corrected = await write(office, "Offer", "draft")
+        reopened = await write(office, "Note", "final")
+        undone = await write(office, "Plan", "draft")
+        await offline.disconnect(world)
+        await write(laptop, "Memo", "draft")
+        await laptop("link", subject="Depot", relation="serves", object="Shop")
+        discarded = await write(laptop, "Sketch", "draft")
+        undoing = (await laptop("update", id=undone, tags=["final"]))["id"]
+
+        async def scan_and_wait(self, where):
+            await scan(self, where)
+            monkeypatch.delattr(ForgetFilter, "groups")
+            await laptop("outbox_discard", ids=[discarded, undoing])
+            await offline.reconnect(world)
+            await offline.disconnect(world)
+            await laptop("update", id=corrected, text="Signed offer", tags=["final"])
+            await laptop("update", id=reopened, tags=["draft"])
+
+        scan = matching.Matching.scan
+        monkeypatch.setattr(matching.Matching, "scan", scan_and_wait)
+        done = await laptop("forget_matching", tags=["draft"])
+        assert {target["text"] for target in done["targets"]} == {"Memo", "Note", "Plan"}
+        await offline.reconnect(world)
+        assert await offline.texts(office) == ["Signed offer"]
 
 
 def test_a_forget_of_links_reads_no_erased_link(hive, space, monkeypatch):

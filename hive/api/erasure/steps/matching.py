@@ -2,7 +2,8 @@
 
 A scan can take seconds, and every update needs the lock `shared.editing`. So the scan runs without
 the lock. The memories that were updated since it began are then tested again, the last time under
-the lock, which the caller holds until the forgets are written.
+the lock, which the caller holds until the forgets are written. A change of the outbox counts as an
+update of its memory.
 """
 
 from __future__ import annotations
@@ -13,12 +14,12 @@ from typing import Any, Final
 
 import trio
 
-from hive.api import projects
+from hive.api import outbox, projects
 from hive.api.calls.arguments import ITEM_COUNT_MAX
 from hive.api.calls.call import Call
 from hive.api.erasure.backlog import index_backlog
-from hive.api.erasure.filtering import GRAPH_KINDS, ForgetFilter, subject_id
-from hive.api.erasure.former_names import require_nothing_left
+from hive.api.erasure.filtering import GRAPH_KINDS, MEMORY_KINDS, ForgetFilter, subject_id
+from hive.api.erasure.former_names import matches_in_present, require_nothing_left
 from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
 from hive.api.erasure.pending import require_droppable
 from hive.api.erasure.rights import forgettable
@@ -30,7 +31,7 @@ from hive.api.erasure.steps.refusals import (
     unerasable_match,
 )
 from hive.api.erasure.steps.related import forgettable_reader
-from hive.api.outbox.erasure import change_mark
+from hive.api.outbox.erasure import OutboxChanges
 from hive.api.projects.erasure import write_due_copies
 from hive.api.projects.withdrawals import left_behind, without_uncopied
 from hive.errors import NotPermitted, StateError
@@ -43,6 +44,8 @@ from hive.wire.ids import DeltaId, RecordId
 
 RETEST_ROUND_COUNT_MAX: Final = 4
 """Before the lock. Each round takes the updates that arrived during the last one."""
+PRESENT_COUNT_MAX: Final = 4 * ITEM_COUNT_MAX
+"""More than the copies of one call's matches."""
 
 
 class Matching:
@@ -66,7 +69,8 @@ class Matching:
         self._skipped: list[Held] = []
         self._scanned_row = 0
         self._tested_row = 0
-        self._scanned_outbox = change_mark(call.node)
+        self._outbox_changes = OutboxChanges(call.node)
+        self._present_matches: list[DeltaId] = []
         self.has_more = False
         """Whether more memories match than one call takes."""
 
@@ -80,6 +84,11 @@ class Matching:
         call = self._call
         await self._prepare()
         await self._find_matches()
+        if self._present and not self.has_more:
+            there = ForgetFilter(
+                call, self._present, self._wanted, self._contains, bool(self._links)
+            )
+            self._present_matches = await matches_in_present(call, there, PRESENT_COUNT_MAX)
         for _ in range(RETEST_ROUND_COUNT_MAX):
             if not await self._retest_updates():
                 break
@@ -92,10 +101,6 @@ class Matching:
     async def select(self, *, dry_run: bool) -> Selection:
         call = self._call
         selection = self._selection
-        if change_mark(call.node) is not self._scanned_outbox:
-            # A queued write has no row, and gets another id when it is sent.
-            self._filter = self._filter_for(self._wanted)
-            await self._find_matches()
         await self._retest_updates()
         matches = await self._without_erased()
         by_content = call.scope.has_scope_id or not self._filter.ignores_content
@@ -103,8 +108,9 @@ class Matching:
             matches = await without_uncopied(call, matches, dry_run=dry_run)
         selection.entries = await self._with_whole_items(matches)
         selection.withdrawn = await left_behind(call, selection.entries, by_content=by_content)
-        if not self.has_more:
-            await self._require_nothing_in_present_name()
+        if self._present_matches and not self.has_more:
+            erased = [x for x in selection.entries if x.delta.id not in selection.withdrawn]
+            await require_nothing_left(call, self._present, self._present_matches, erased)
         return selection
 
     def _filter_for(self, wanted: RecallFilter) -> ForgetFilter:
@@ -135,10 +141,7 @@ class Matching:
         call = self._call
         self._scanned_row = call.node.store.last_row()
         self._tested_row = self._scanned_row
-        self._scanned_outbox = change_mark(call.node)
-        self._matches = []
-        self._skipped = []
-        self.has_more = False
+        self._outbox_changes.take()
         async with aclosing(self._filter.groups(forgettable_reader(call))) as groups:
             async for group in groups:
                 had_more = self.has_more
@@ -181,9 +184,12 @@ class Matching:
         """Replaces what the scan has decided about updated memories. False if there are none."""
         retested: set[bytes] = set()
         matching = []
-        for update in await self._take_updates():
+        updates = await self._take_updates()
+        updates += self._take_outbox_changes()
+        unsent = self._filter.last_writes(forgettable_reader(self._call)) if updates else {}
+        for update in updates:
             if update.delta.id not in retested:
-                versions, is_match = await self._filter.retest(update)
+                versions, is_match = await self._filter.retest(update, unsent)
                 retested.update(version.delta.id for version in versions)
                 matching += [versions] if is_match else []
         if not retested:
@@ -220,6 +226,33 @@ class Matching:
         stored = await trio.to_thread.run_sync(entries_at, node.store, rows) if rows else []
         return [held for held in stored if held.delta.header.kind == Kind.SUPERSEDE]
 
+    def _take_outbox_changes(self) -> list[Held]:
+        """Versions of the memories whose queued writes have changed since the last test."""
+        call = self._call
+        self._follow_sent_writes()
+        changed = self._outbox_changes.take()
+        queued = forgettable_reader(call).writes if changed else {}
+        ids = (
+            outbox.real_id(call.node, id)
+            for write in changed
+            if write.content and call.scope.covers(self._prefix, write.write.namespace)
+            for id in filter(None, (write.id, write.base))
+        )
+        found = (queued[id].held if id in queued else call.get(id) for id in dict.fromkeys(ids))
+        return [held for held in found if held and held.delta.header.kind in MEMORY_KINDS]
+
+    def _follow_sent_writes(self) -> None:
+        """A matched write that has left the outbox was discarded, or has another id now."""
+        node = self._call.node
+
+        def present(held: Held) -> Held | None:
+            id = held.delta.id
+            is_same = held.row or outbox.is_queued(node, id) or node.store.cut_off(id)
+            return held if is_same else outbox.sent_as(node, id)
+
+        groups = (list(filter(None, map(present, group))) for group in self._matches)
+        self._matches = list(filter(None, groups))
+
     async def _without_erased(self) -> list[list[Held]]:
         """The matches without the versions that another call has erased since the scan."""
         store = self._call.node.store
@@ -247,15 +280,6 @@ class Matching:
             else:
                 self._skip(whole[-1])
         return entries
-
-    async def _require_nothing_in_present_name(self) -> None:
-        if not self._present:
-            return
-        call = self._call
-        selection = self._selection
-        erased = [held for held in selection.entries if held.delta.id not in selection.withdrawn]
-        there = ForgetFilter(call, self._present, self._wanted, self._contains, bool(self._links))
-        await require_nothing_left(call, self._present, there, erased)
 
     async def _add_leftovers(self) -> None:
         """The searches find the targets too, so they need room for those."""
