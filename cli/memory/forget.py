@@ -6,6 +6,7 @@ from typing import Any
 
 import click
 
+from hive.api.calls.results import EDITED_SINCE
 from hive.errors import StateError
 
 from ..common.command import command
@@ -176,7 +177,10 @@ def _forget_confirmed(
     if "withdrawn" not in plan:
         leftovers = {name: plan[name] for name in ("left", "warnings") if name in plan}
         hold = given({"hold_edits": not filters.keys().isdisjoint(CONTENT_FILTERS)})
-        return plan | call("forget", ids=_ids_in(plan), **hold) | leftovers
+        done = call("forget", ids=_ids_in(plan), **hold)
+        if edited := [text for text in done.get("warnings", ()) if text.startswith(EDITED_SINCE)]:
+            leftovers["warnings"] = [*edited, *plan.get("warnings", ())]
+        return plan | done | leftovers
     # A forget by id would also erase the copies in other namespaces.
     now = _forget_matching(call, filters, dry_run=True)
     if (_ids_in(now), now.get("withdrawn")) != (_ids_in(plan), plan["withdrawn"]):

@@ -8,8 +8,11 @@ second forget then erases the edit from every log.
 A held copy is a new memory with the edit's content, so neither forget reaches it. It depends only
 on the edit, so it has the same id on every node, and one restore, drop or forget settles it
 everywhere. It belongs to no log: its writer is a constant, and `previous` is the edit's id. It has
-the edit's signature and receipt, which name its author and node but do not verify. So it is never
-sent to another node.
+the edit's signature and receipt, which name its author and node but do not verify. So only the
+organisation's own nodes fetch it from each other.
+
+A cut-off edit gets such a copy too. An edit that no log has admitted, because it awaits approval or
+is found in a move, has no copy. It is kept as a refused write in its node's outbox.
 """
 
 from __future__ import annotations
@@ -26,6 +29,8 @@ from hive.memory.deltas.expiry import (
     replaced_by,
     without_expiry,
 )
+from hive.memory.deltas.version_hints import hints_in, with_hints
+from hive.memory.life_cycle import Version
 from hive.memory.reissue import cited_parents
 from hive.wire.ids import DeltaId, digest
 
@@ -34,6 +39,21 @@ _WRITER: Final = digest("hive/held-edit", b"")
 
 def is_held_copy(header: Header) -> bool:
     return header.writer == _WRITER
+
+
+def is_worth_holding(edit: Version) -> bool:
+    """Whether a late edit is the latest of its branch, and has a text that no forget has seen."""
+    return not (edit.is_forgotten or edit.has_stored_successor or edit.is_removal)
+
+
+def without_ancestry(edit: Delta) -> Delta:
+    """The edit with its held copy's id and a text of its own, for a move to put in the outbox.
+
+    The move forgets the edit and the versions before it. That must not reach the queued write.
+    """
+    body = parse_body_untrusted(edit.header.kind, edit.body)
+    salt = with_hints(body.salt, hints_in(body.salt)._replace(text=b""))
+    return replace(edit, id=held_copy_of(edit).id, body=replace(body, salt=salt).to_body())
 
 
 def held_copy_of(edit: Delta) -> Delta:

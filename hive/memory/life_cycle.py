@@ -430,6 +430,27 @@ def _may_be_put(version: Version, is_update: Callable[[Version], bool]) -> bool:
     return version.body == BodyState.FORGOTTEN or not (version.is_forgotten or is_update(version))
 
 
+def unseen_edits(family: Iterable[Version], seen: Container[bytes]) -> list[DeltaId]:
+    """The versions with a new text that somebody who saw only these ids could not have judged.
+
+    Those are the later and the concurrent ones, except for a key's value that has already lost.
+    """
+    versions = sorted(family)
+    known: list[Version] = []
+    replaced: set[bytes] = set()
+    for version in reversed(versions):
+        if any(id in seen or id in replaced for id in (version.id, *version.origins)):
+            known.append(version)
+            replaced.update(version.replaces)
+    texts = {version.text_id for version in known}
+    return [
+        version.id
+        for version in (versions if known else ())
+        if version.has_body and version.text_id not in texts
+        if not version.key_digest or version > known[0]
+    ]
+
+
 def with_hidden(versions: Iterable[Version], hidden: frozenset[bytes]) -> Iterable[Version]:
     """Marks hidden versions as forgotten. They keep their bodies, so a forget still erases them."""
     if not hidden:

@@ -24,6 +24,7 @@ from hive.federation.file import orgs_of
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Header, Kind
 from hive.memory.deltas.expiry import expires_at_ms, has_expired
+from hive.memory.held_edits import without_ancestry
 from hive.memory.life_cycle import VERSION_KINDS, is_overtaken
 from hive.memory.moved import moved_draft
 from hive.memory.reissue import origins_of
@@ -35,6 +36,7 @@ from hive.node import clocks
 from hive.node.memories.admission import Naming, require_admissible
 from hive.node.monitoring.writes import write_refusal
 from hive.node.node import Node
+from hive.node.outbox.queue import FORGOTTEN_CONFLICT
 from hive.node.presentation import views
 from hive.policy.decisions import ALLOW
 from hive.protocol import refusals
@@ -234,6 +236,9 @@ class Copier:
         for delta in self._originals():
             if reissue := self._reissues.of(delta.id):
                 self._note(delta, reissue.delta)
+            elif delta.id in self._entries.missed.to_hold:
+                delayed.append(Delayed.of_stored(without_ancestry(delta), FORGOTTEN_CONFLICT))
+                await self._pass_over(delta)
             elif not self._is_content(delta):
                 await self._pass_over(delta)
             elif delta.header.writer in doubted_writers:

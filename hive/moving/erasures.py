@@ -8,7 +8,7 @@ cycle, and forgets the reissues of what only it knew to be erased.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import compress
 from typing import Final
@@ -25,9 +25,10 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody
 from hive.memory.deltas.delta import PERMANENT_KINDS, SALT_BYTES, Delta, Kind
 from hive.memory.deltas.expiry import replaced_by
-from hive.memory.deltas.forget_marks import covers_late_edits, ending
+from hive.memory.deltas.forget_marks import covers_late_edits, ending, holding, is_ending
 from hive.memory.deltas.log import Held, State
-from hive.memory.life_cycle import BodyState, Version, late_edits, resolve
+from hive.memory.held_edits import is_worth_holding
+from hive.memory.life_cycle import BodyState, Version, late_edits, resolve, with_provisional
 from hive.memory.moved import FORGOTTEN_BEFORE_MOVE, Tombstone
 from hive.memory.namespaces import prefixes_of
 from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
@@ -40,7 +41,7 @@ from hive.node.erasure.former_holders import (
     is_named_by_org,
     record_former_holders,
 )
-from hive.node.erasure.remains import covering_forgets, may_be_update
+from hive.node.erasure.remains import covering_forgets, is_ended, may_be_update
 from hive.node.presentation import views
 from hive.node.presentation.erased_scopes import shown_name
 from hive.node.projects.former_copies import successions_in
@@ -89,29 +90,46 @@ class Erasures:
         ids = list(self._entries.stored)
         names = {*self._old.store.namespaces(), *(x.write.namespace for x in self._entries.queued)}
         forgotten = list(compress(ids, await paced_map(is_forgotten, ids)))
+        late = await self._late_edits(forgotten, covers_late_edits)
+        erased = await self._late_edits(forgotten, is_ending) if late else {}
         return Missed(
-            frozenset([*forgotten, *await self._late_edits(forgotten)]),
+            frozenset([*forgotten, *late]),
             frozenset(compress(ids, await paced_map(has_ended, ids))),
             frozenset(filter(is_retired, {x for name in names for x in prefixes_of(name)})),
+            frozenset(id for id, edit in late.items() if id not in erased and self._is_due(edit)),
         )
 
-    async def _late_edits(self, missed: Sequence[DeltaId]) -> list[DeltaId]:
-        """This node's updates of the memories that a missed forget has ended."""
+    def _is_due(self, edit: Version) -> bool:
+        """Whether this node should keep a late edit for review. Another may have done so."""
+        new = self._new
+        named = (x for x in new.store.forgets_of(edit.id) if x.org == new.own.org)
+        forgets = filter(None, (new.store.delta(forget.forgetting) for forget in named))
+        # This node's own forget is from an interrupted run.
+        is_known = any(held.delta.header.writer != new.own.inception for held in forgets)
+        is_settled = is_known or edit.id in self._entries.erased or self._reissues.of(edit.id)
+        return is_worth_holding(edit) and not is_settled
+
+    async def _late_edits(
+        self, missed: Sequence[DeltaId], is_marked: Callable[[Delta], bool]
+    ) -> dict[DeltaId, Version]:
+        """This node's updates of the memories that a missed forget with a mark has erased."""
         store = self._new.store
 
         def has_ended(id: DeltaId) -> bool:
             reissue = self._reissues.of(id)
             named = store.forgets_of(reissue.delta.id if reissue else id)
             own = (store.delta(each.forgetting) for each in named if each.org == self._new.own.org)
-            return any(held and covers_late_edits(held.delta) for held in own)
+            return any(held and is_marked(held.delta) for held in own)
 
         ended = set(compress(missed, await paced_map(has_ended, missed)))
-        found: list[DeltaId] = []
+        found: dict[DeltaId, Version] = {}
         for id in sorted(ended - self._entries.forgotten):
             life = await self._old.lives.of(id, whole=True)
             versions = (x._replace(is_forgotten=x.id in ended) for x in life.versions)
             is_update = partial(may_be_update, self._old.store.delta, life)
-            found += late_edits(versions, lambda version: True, is_update)
+            late = set(late_edits(versions, lambda version: True, is_update))
+            afterwards = with_provisional(life, (), ended).versions
+            found |= {version.id: version for version in afterwards if version.id in late}
         return found
 
     def moved_without_tombstones(self) -> set[bytes]:
@@ -169,8 +187,10 @@ class Erasures:
         """Call it after the copying, which decides which texts are still in use."""
         await self._forget_reissues()
         tombstones = self.tombstones()
-        ended = compress(tombstones, await paced_map(self._was_ended, tombstones))
-        await self._write(self.namespace, list(ended), is_end=True)
+        covered = list(compress(tombstones, await paced_map(self._was_covered, tombstones)))
+        ended = compress(covered, await paced_map(self._was_ended, covered))
+        await self._write(self.namespace, list(ended), ending)
+        await self._write(self.namespace, covered, holding)
         await self._write(self.namespace, tombstones)
         optional = await self._forgotten_sources()
         if self._colleagues:
@@ -181,12 +201,18 @@ class Erasures:
             if decide(call, Kind.FORGET, name).effect == ALLOW:
                 await self._write(name, sorted(ids))
 
-    def _was_ended(self, id: DeltaId) -> bool:
+    def _was_covered(self, id: DeltaId) -> bool:
         """Whether the forget of this old entry also covered the updates that it did not know."""
         return bool(covering_forgets(self._old.store, Version(0, id)))
 
+    def _was_ended(self, id: DeltaId) -> bool:
+        return is_ended(self._old.store, Version(0, id))
+
     async def _write(
-        self, namespace: str, targets: Sequence[DeltaId], *, is_end: bool = False
+        self,
+        namespace: str,
+        targets: Sequence[DeltaId],
+        mark: Callable[[Draft], Draft] | None = None,
     ) -> None:
         """It skips the targets that a forget in this namespace names already."""
         call, forgets_of = await self._reissues.default_agent(), self._new.store.forgets_of
@@ -195,7 +221,7 @@ class Erasures:
             some = tuple(batch)
             body = ForgetBody(clocks.entropy(SALT_BYTES), some, FORGOTTEN_BEFORE_MOVE)
             draft = Draft(Kind.FORGET, body)
-            await call.write(namespace, [ending(draft) if is_end else draft])
+            await call.write(namespace, [mark(draft) if mark else draft])
 
     async def _forgotten_sources(self) -> dict[str, set[DeltaId]]:
         """The forgotten entries that moved ones cite, by the namespace whose readers must know."""

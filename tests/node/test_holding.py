@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from types import SimpleNamespace
 from unittest.mock import patch
 
@@ -146,6 +147,26 @@ def test_a_node_erases_a_lost_namespace_and_extends_no_log_before_it_is_back(in_
         assert "reverted" not in [line["event"] for line in world.log(node)]
 
     in_world(scenario, names=NAMES, setup=share_and_audit)
+
+
+def test_a_held_edit_is_handed_over_with_its_namespace(in_world):
+    async def scenario(world):
+        call = partial(world.call, "acme-2")
+        world.partition("acme-2")
+        id = await write(world, "acme-2", FORGOTTEN, tags=["draft"])
+        await call("update", id=id, text=KEPT, tags=["final"])
+        await call("forget", ids=[id], hold_edits=True)
+        await world.advance(5)
+        (held,) = (await call("cut_off_list"))["entries"]
+        for node in (HOLDER, "acme-2"):
+            await configure(world, node, residency=RULE)
+        world.heal()
+        await world.advance(40)
+        assert not await is_on_disk(world, "acme-2", KEPT)
+        await world.call(HOLDER, "cut_off_restore", ids=[held["id"]])
+        assert await texts(world, HOLDER) == {KEPT}
+
+    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_governed=False)
 
 
 def test_a_setting_never_erases_the_only_copy(in_world):

@@ -37,6 +37,8 @@ class Missed(NamedTuple):
     forgotten: frozenset[DeltaId] = frozenset()
     ended: frozenset[DeltaId] = frozenset()
     retired: frozenset[str] = frozenset()
+    to_hold: frozenset[DeltaId] = frozenset()
+    """Those of `forgotten` that are late edits to keep for review (`hive.memory.held_edits`)."""
 
 
 NOTHING_MISSED = Missed()

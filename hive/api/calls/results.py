@@ -10,6 +10,8 @@ from typing import Annotated, Any, Final, NotRequired, TypedDict
 from hive.graph.shapes import FlawedSource, LinkView, Remark, Stance, Statement
 from hive.memory.deltas.attributes import Attributes
 
+EDITED_SINCE: Final = "some memories were edited after they were listed"
+"""The start of a warning of `forget` with `hold_edits`."""
 UNCONFIRMED_KEYS: Final = "the orderer did not confirm the keys of"
 """The start of a warning."""
 COPIES_LEFT: Final = "this forget leaves the same or a similar text in"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Annotated, Any, Final, TypedDict
@@ -31,13 +31,14 @@ from hive.api.cut_off.restoring import Restoration, restored_as, with_targets
 from hive.api.durability import recent_writes
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.held_edits import is_held_copy
 from hive.memory.reissue import drop_target, origins_of
 from hive.memory.stored_text import TextSource, stored
 from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.node.presentation.views import View
 from hive.protocol.persistence.cut_off import drop_notes
-from hive.protocol.ports import CutOff, DropCutOff, Position, Write
+from hive.protocol.ports import CutOff, DropCutOff, Write
 from hive.trust.capability import REMEMBER
 from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, RecordId
@@ -91,9 +92,8 @@ async def cut_off_list(
     key = partial(call.shared.cursors.key, call.node, "cut_off_list")  # may write to the store
     opened = open_cursor(await key(), cursor) if cursor else b""
     after = (int.from_bytes(opened[:8]), opened[8:]) if opened else None
-    found = await _matching(
-        call, prefix, author, count + 1, after, with_restored=restored, with_expelled=True
-    )
+    is_wanted = _filter(call, prefix, author, with_restored=restored)
+    found = await restorable(call, prefix, is_wanted, count + 1, after, with_expelled=True)
     page, cursor = found[:count], ""
     if len(found) > count:
         hlc, id = page[-1].position
@@ -120,7 +120,7 @@ async def cut_off_restore(
     async with call.shared.editing:
         await call.node.driver.wait_for_writes()
         selected, more = await _select(
-            call, ids, prefix, author, all, with_restored=False, with_expelled=True
+            call, ids, prefix, author, all, is_restore=True, with_expelled=True
         )
         selected = with_targets(call, selected)
         if not (agent or dry_run):
@@ -199,7 +199,7 @@ async def cut_off_drop(
     """Erase cut-off deltas on every node now, up to 4,096 a call. Their re-issues stay."""
     async with call.shared.editing:
         selected, more = await _select(
-            call, ids, prefix, author, all, with_restored=True, with_expelled=local
+            call, ids, prefix, author, all, is_restore=False, with_expelled=local
         )
         entries = await paced_map(lambda kept: _entry(call, kept), selected)
         if selected and not local:
@@ -242,12 +242,13 @@ async def _select(
     author: Author,
     is_all: bool,
     *,
-    with_restored: bool,
+    is_restore: bool,
     with_expelled: bool,
 ) -> tuple[list[CutOff], bool]:
     """The deltas that a request names, and whether more match.
 
-    An expelled organisation's are selected only by id or name, as they may be a thief's.
+    An expelled organisation's are selected only by id or name, as they may be a thief's. A held
+    edit is restored only by id, as it may repeat what a forget was meant to erase.
     """
     if bool(ids) == bool(prefix or author or is_all):
         raise ConfigError(
@@ -258,14 +259,26 @@ async def _select(
         find = partial(find_cut_off, call, with_expelled=with_expelled)
         named = await paced_map(lambda id: _require_text(call, find(id)), ids)
         return list({kept.delta.id: kept for kept in named}.values()), False
-    found = await _matching(
-        call,
-        prefix,
-        author,
-        ITEM_COUNT_MAX + 1,
-        with_restored=with_restored,
-        with_expelled=with_expelled and bool(author),
+    matches = _filter(call, prefix, author, with_restored=not is_restore)
+    held_ids: list[DeltaId] = []
+
+    def is_wanted(delta: Delta) -> bool:
+        if not matches(delta):
+            return False
+        if is_restore and is_held_copy(delta.header):
+            held_ids.append(delta.id)
+            return False
+        return True
+
+    with_expelled = with_expelled and bool(author)
+    found = await restorable(
+        call, prefix, is_wanted, ITEM_COUNT_MAX + 1, with_expelled=with_expelled
     )
+    if held_ids:
+        call.warnings.append(
+            f"edits of forgotten memories were not restored ({len(held_ids):,}): read them with "
+            "`hive cut-off list`, and restore each by its id"
+        )
     return found[:ITEM_COUNT_MAX], len(found) > ITEM_COUNT_MAX
 
 
@@ -278,16 +291,11 @@ def _require_text(call: Call, kept: CutOff) -> CutOff:
     return kept
 
 
-async def _matching(
-    call: Call,
-    prefix: str,
-    author: Author,
-    count_max: int,
-    after: Position | None = None,
-    *,
-    with_restored: bool,
-    with_expelled: bool,
-) -> list[CutOff]:
+def _filter(
+    call: Call, prefix: str, author: Author, *, with_restored: bool
+) -> Callable[[Delta], bool]:
+    """Checks the prefix, and returns the test for the other arguments."""
+
     def is_wanted(delta: Delta) -> bool:
         leaf = call.node.trust.chain_of(RecordId(delta.header.leaf))
         name = (leaf.name if leaf.org == call.node.own.org else leaf.org_name) if leaf else ""
@@ -296,7 +304,7 @@ async def _matching(
 
     if prefix:
         require_namespace(prefix)
-    return await restorable(call, prefix, is_wanted, count_max, after, with_expelled=with_expelled)
+    return is_wanted
 
 
 def _entry(call: Call, kept: CutOff, made: Mapping[DeltaId, DeltaId] | None = None) -> CutOffEntry:

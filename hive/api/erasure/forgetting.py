@@ -84,6 +84,8 @@ async def forget(
         )
     selection = await select_ids(call, ids, namespace or "")
     selection.holds_late_edits = hold_edits
+    if hold_edits:
+        selection.confirmed = {held.delta.id for held in selection.entries}
     return await _forget_ids(call, selection, reason, dry_run)
 
 

@@ -32,7 +32,7 @@ from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.version_hints import is_marked_update
-from hive.memory.held_edits import held_copy_of
+from hive.memory.held_edits import held_copy_of, is_worth_holding
 from hive.memory.life_cycle import Life, Version, late_edits
 from hive.memory.reissue import drop_target
 from hive.node.concurrency.pacing import paced_map
@@ -52,9 +52,9 @@ FIRST_PAUSE_S: Final = 0.5
 PAUSE_S_MAX: Final = 60
 BATCH_COUNT: Final = 512
 HOLD_WAIT_S: Final = 3
-"""How long the other nodes leave a held edit to the node that wrote the first forget.
+"""How long the other nodes leave a held edit to the node that wrote it.
 
-Their second forget could erase the edit before it reaches that node, whose operator should see it.
+Only that node is sure to have the later versions with the edit's text, which go with the edit.
 """
 
 
@@ -65,6 +65,8 @@ class _LateEdit(NamedTuple):
     """Only forgets by content cover it."""
     is_own_case: bool
     """This node wrote the first forget."""
+    to_copy: Sequence[Version]
+    """The latest versions with its text, if it is held. One may be a put."""
 
 
 class LateEdits:
@@ -125,12 +127,13 @@ class LateEdits:
     async def _forget_if_late(self, candidates: Sequence[Held]) -> list[DeltaId]:
         """They have one namespace and one author. Returns those that wait for another node."""
         edits = await self._late_among(candidates)
-        await self._hold([edit for edit in edits if edit.is_held])
+        await self._hold(list({x.id: None for edit in edits for x in edit.to_copy}))
         until_s = trio.current_time() - HOLD_WAIT_S
         waiting = {
             edit.version.id
             for edit in edits
-            if edit.is_held and not edit.is_own_case and self._found_at_s[edit.version.id] > until_s
+            if edit.is_held and edit.held.delta.header.writer != self._node.own.inception
+            if self._found_at_s[edit.version.id] > until_s
         }
         for is_held in (False, True):
             due = [x for x in edits if x.is_held == is_held and x.version.id not in waiting]
@@ -161,12 +164,16 @@ class LateEdits:
                 base = replaced_by(candidates[id].delta.header)[0]
                 erased.update(late_edits(life.versions, partial(_has_id, base), is_update))
         writers = {forget.delta.header.writer for some in forgets.values() for forget in some}
+        latest_by_text: dict[bytes, list[Version]] = defaultdict(list)
+        for version in filter(is_worth_holding, life.versions):
+            latest_by_text[version.text_id].append(version)
         return [
             _LateEdit(
                 held,
                 version,
                 is_held=version.id not in erased,
                 is_own_case=node.own.inception in (writers or {held.delta.header.writer}),
+                to_copy=() if version.id in erased else latest_by_text[version.text_id],
             )
             for version in life.versions
             if version.id in covered or version.id in erased
@@ -183,14 +190,11 @@ class LateEdits:
         id = edit.delta.id.hex()
         return await trio.to_thread.run_sync(any, (id in block.content for block, _ in blocks))
 
-    async def _hold(self, edits: Sequence[_LateEdit]) -> None:
-        """Stores a copy of each latest text, unless a person has already decided on it."""
+    async def _hold(self, ids: Sequence[DeltaId]) -> None:
+        """Stores a copy of each version, unless a person has already decided on it."""
         store = self._node.store
-        latest = [
-            held.delta
-            for held, version, *_ in edits
-            if not (version.has_stored_successor or version.is_removal)
-        ]
+        stored = await paced_map(store.delta, ids)
+        latest = [held.delta for held in stored if held and held.delta.body]
         writes = [
             PutCutOff(copy, record_time_ms())
             for copy in await paced_map(held_copy_of, latest)

@@ -52,8 +52,8 @@ async def search_outboxes(
     reports = await _ask_all(call, live, search, SEARCH_WAIT_S)
     if names := [member.name for member, report in reports.items() if report.write_count]:
         call.warnings.append(
-            f"queued writes with the term stay in the outbox of {listed_names(names)}; repeat "
-            f"`hive subject {command}` there"
+            "writes with the term stay among the held edits or in the outbox of "
+            f"{listed_names(names)}; repeat `hive subject {command}` there"
         )
     absent = selection.mark.absent if selection.mark else {}  # another warning names those
     silent = [each.name for each in others if each not in reports and each.node.hex() not in absent]

@@ -11,7 +11,8 @@ the lock that updates and puts take. Earlier checks only spare the approvers a p
 When each kind of action is dropped:
 
 - Any write: its expiry, which counts from the request, has passed; its agent is revoked or no
-  longer allowed; a revert of the node lost it; or a forget reaches it.
+  longer allowed; a revert of the node lost it; or a forget reaches it. If that forget selected by
+  content, a new text goes to the outbox first, as a refused write (`hive.memory.held_edits`).
 - Any write but a forget: its project has stopped or paused its sharing there since the request.
 - Put without a condition: only in those cases. Otherwise it replaces whatever the key holds.
 - `update`; put with `if_version`: the version that it was based on is no longer current.
@@ -100,10 +101,14 @@ class HeldReview:
     """Drops the held writes that no longer apply, and releases the others once approved."""
 
     def __init__(
-        self, node: Reviewing, requested_again: Callable[[bytes, bytes], Awaitable[None]]
+        self,
+        node: Reviewing,
+        requested_again: Callable[[bytes, bytes], Awaitable[None]],
+        keep_late_edits: Callable[[Proposal, Sequence[Draft]], Awaitable[None]],
     ) -> None:
         """`requested_again` is told of an action, and of the one that takes its place."""
         self._requested_again = requested_again
+        self._keep_late_edits = keep_late_edits
         self._node, self._held = node, node.approvals.drafts
         self._lock, self._wake = trio.Lock(), trio.Event()
         self._request_failures, self._request_at_s = Failures(), -math.inf
@@ -224,6 +229,9 @@ class HeldReview:
                 omitted.append(ref)
         if not reason:
             return omitted
+        if waiting.late_edits:
+            await self._keep_late_edits(waiting.proposal, waiting.late_edits)
+            reason += "; `hive outbox list` on its node has the new text"
         await self._node.driver.ask(DropWrite(waiting.proposal.id, reason))
         return None
 

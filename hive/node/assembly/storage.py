@@ -102,7 +102,7 @@ def build_life_cycle(node: NodeParts) -> None:
     node.key_order = KeyOrder(node)
     node.lives = Lives(node.graph, node.retention, node.key_order)
     node.outbox = Outbox(node, node.federation)
-    node.held_review = HeldReview(node, node.outbox.follow_action)
+    node.held_review = HeldReview(node, node.outbox.follow_action, node.outbox.keep_late_edits)
     node.projects = Projects(
         node,
         is_catching_up=lambda: node.networking.first_catch_up.is_new(),

@@ -24,6 +24,7 @@ from hive.node.approvals.held_review import Reviewing
 from hive.node.erasure.remains import is_ended, may_be_update
 from hive.node.erasure.withdrawals import is_withdrawn
 from hive.node.outbox.families import Families
+from hive.policy.actions import Proposal
 from hive.protocol.commands import Declined
 from hive.protocol.erasure.receipts import erasable
 from hive.protocol.policy.held_outcomes import NOTE_BYTES_MAX
@@ -31,7 +32,7 @@ from hive.protocol.policy.held_writes import DropWrite
 from hive.protocol.policy.queued_writes import ChangeOutbox, Queued, QueuedWrite
 from hive.truncation import truncate_utf8
 from hive.trust.verification.chain import Chain
-from hive.wire.ids import DeltaId, FederationId, RecordId
+from hive.wire.ids import DeltaId, FederationId, Inception, RecordId
 
 QUEUED_COUNT_MAX: Final = 4_096
 QUEUED_BYTES_MAX: Final = 32 * 2**20
@@ -64,7 +65,7 @@ class Outbox:
             bodies = [each.body.to_body() for each in drafts]
             self.require_room(bodies, all(each.kind == Kind.FORGET for each in drafts))
             now_ms = clocks.read().wall_us // 1_000
-            first = max([now_ms << 16, *(x.write.after_hlc + 1 for x in self.entries.values())])
+            first = self._next_hlc(now_ms)
             added = []
             for number, (draft, body) in enumerate(zip(drafts, bodies, strict=True)):
                 write = QueuedWrite(
@@ -91,6 +92,36 @@ class Outbox:
         """Takes over another home's writes. They were acknowledged, so no limit refuses them."""
         async with self._lock:
             await self._commit(ChangeOutbox(tuple(writes)))
+
+    async def keep_late_edits(self, proposal: Proposal, drafts: Sequence[Draft]) -> None:
+        """Keeps drafts of a dropped action as refused writes, for a person to retry or discard.
+
+        No limit refuses them. A repeat after a crash adds nothing.
+        """
+        async with self._lock:
+            known = {queued.write.body for queued in self.entries.values()}
+            first = self._next_hlc(clocks.now_ms())
+            writes = (
+                QueuedWrite(
+                    after_hlc=hlc,
+                    batch=hlc,
+                    namespace=proposal.namespace,
+                    author=Inception(proposal.author),
+                    writer=self._node.own.inception,
+                    leaf=proposal.record,
+                    kind=int(draft.kind),
+                    body=draft.body.to_body(),
+                    parents=draft.parents,
+                    on_conflict=int(OnConflict.FAIL),
+                    refusal=FORGOTTEN_CONFLICT,
+                )
+                for hlc, draft in enumerate(drafts, first)
+            )
+            new = tuple(self._decoded(write) for write in writes if write.body not in known)
+            await self._commit(ChangeOutbox(new))
+
+    def _next_hlc(self, now_ms: int) -> int:
+        return max([now_ms << 16, *(x.write.after_hlc + 1 for x in self.entries.values())])
 
     def _decoded(self, write: QueuedWrite) -> Queued:
         return Queued.of(self._federation, self._node.own.org, write)

@@ -1,8 +1,8 @@
 """Answers the other nodes of the organisation about this node's outbox, for their subject requests.
 
 A queued write never leaves its node, so the asking node gets only a count. A search erases nothing:
-only this node's operator has seen the write. A held edit (`hive.memory.held_edits`) never
-leaves its node either, so it counts as such a write.
+only this node's operator has seen the write. A held edit (`hive.memory.held_edits`) may not have
+reached the asking node either, so it counts as such a write.
 
 A case does not keep its term, so its certificate cannot search again. This node therefore remembers
 which writes a case's search has matched, and which it has cleared. Any other write from before the

@@ -4,7 +4,8 @@ A log is truncated after a fork or a revocation. The store keeps the removed del
 time of the truncation. Their bodies are erased when they are dropped, when expiry, retention or
 residency requires it, when any version or reissue of the memory is forgotten, or at the end of a
 keep period that the operator has set. A forget of an original also applies to its reissues, in
-whatever order they arrive.
+whatever order they arrive. After a forget by content, a later version's new text gets a held copy
+first (`hive.memory.held_edits`).
 
 The header of a forgotten delta stays, as in a log, because it links the memory's versions. That of
 a dropped or expired delta goes after `HEADER_KEEP_MS`, so that a thief's entries leave nothing.
@@ -26,9 +27,11 @@ from hive.memory.deltas.bodies import parse_body_untrusted
 from hive.memory.deltas.delta import Header, Kind
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.log import Head, Held, State
+from hive.memory.deltas.version_hints import is_marked_update
 from hive.memory.life_cycle import version_of
 from hive.memory.reissue import drop_target, first_signed_ms, has_reissues, origins_of
 from hive.protocol.core import Core
+from hive.protocol.erasure.by_content import held_copies_for, is_forgotten_by_content
 from hive.protocol.erasure.expiry import Expiry, ExpiryConfig
 from hive.protocol.erasure.held_for_others import is_held_for_others
 from hive.protocol.ports import (
@@ -37,6 +40,7 @@ from hive.protocol.ports import (
     DropCutOff,
     Forget,
     Position,
+    PutCutOff,
     PutDelta,
     PutForget,
     PutMeta,
@@ -221,27 +225,49 @@ class CutOffKeeper:
         return is_dropped or self._is_over(kept) or self._expiry.has_ended(kept.delta.header)
 
     def _is_forgotten(self, kept: CutOff, erased: Container[DeltaId]) -> bool:
-        core, id, header = self._core, kept.delta.id, kept.delta.header
+        return self._is_forgotten_itself(kept) or self._builds_on_forgotten(kept, erased)
+
+    def _is_forgotten_itself(self, kept: CutOff) -> bool:
+        """Whether a forget names the delta, its original or its reissue."""
+        id = kept.delta.id
+        header = kept.delta.header
         if self._is_named_by_forget(id, header):
             return True
-        if any(each.state is State.FORGOTTEN for each in restored_reissues(core, id, header)):
+        if any(each.state is State.FORGOTTEN for each in restored_reissues(self._core, id, header)):
             return True
-        if self._inherited_forget(id, header) is not None:
-            return True
+        return self._inherited_forget(id, header) is not None
+
+    def _builds_on_forgotten(self, kept: CutOff, erased: Container[DeltaId]) -> bool:
+        header = kept.delta.header
         return header.kind == Kind.SUPERSEDE and any(
             self._is_forgotten_version(each, header, erased) and not self._reuses_key(kept, each)
             for each in map(DeltaId, header.parents[:1])
         )
 
+    def _held_copies(self, erased: Sequence[CutOff], now: Now) -> list[PutCutOff]:
+        """For those that go only because they build on a forgotten version, and have no reissue."""
+        edits = [
+            kept.delta
+            for kept in erased
+            if kept.delta.header.kind == Kind.SUPERSEDE
+            if not (self._goes_alone(kept) or self._is_forgotten_itself(kept))
+            if not restored_reissues(self._core, kept.delta.id, kept.delta.header)
+        ]
+        at_ms = now.wall_us // MILLISECOND_US
+        return [PutCutOff(copy, at_ms) for copy in held_copies_for(self._core, edits)]
+
     def _reuses_key(self, kept: CutOff, replaced: DeltaId) -> bool:
         """Whether `kept` gives a key a new text, after every forget of the version it replaces.
 
         Such a write is kept: had its author seen the forget, it would have begun a new memory under
-        the same key.
+        the same key. After a forget by content, an earlier put is kept too.
         """
         core, signed_ms = self._core, first_signed_ms(kept.delta.header)
         forgets = [header_of(core, each.forgetting) for each in core.reader.forgets_of(replaced)]
-        if not forgets or not all(each and first_signed_ms(each) < signed_ms for each in forgets):
+        if is_forgotten_by_content(core, replaced, kept.delta.header):
+            if is_marked_update(kept.delta):
+                return False
+        elif not forgets or not all(each and first_signed_ms(each) < signed_ms for each in forgets):
             return False
         try:
             body = parse_body_untrusted(kept.delta.header.kind, kept.delta.body)
@@ -388,4 +414,5 @@ class CutOffKeeper:
             if isinstance(erasures.get(each.delta.id), DropCutOff)
             if self._core.trust.org_of(RecordId(each.delta.header.leaf)) == self._core.own.org
         ]
-        return *erasures.values(), *drop_notes(reader, dropped)
+        copies = self._held_copies([kept for kept in page if kept.delta.id in bodiless], now)
+        return *copies, *erasures.values(), *drop_notes(reader, dropped)

@@ -125,13 +125,16 @@ class Handover(Component):
         wants: Callable[[str], bool],
         pins: Pins,
         on_truncated: Callable[[], None],
+        ask_to_fetch: Callable[[PeerId], Effects],
     ) -> None:
+        """`ask_to_fetch` has a peer fetch the cut-off entries that this node keeps for it."""
         super().__init__(core)
         self._roster = NodeRoster(core, members)
         self._write_queue = write_queue
         self._wants = wants
         self._pins = pins
         self._on_truncated = on_truncated
+        self._ask_to_fetch = ask_to_fetch
         self.transfers: dict[str, Transfer] = {}
         self._noting: Token | None = None
         self._receivers: list[PeerId] = []
@@ -274,7 +277,7 @@ class Handover(Component):
         self._cut_off_at_us = now.monotonic_us + (SECOND_US if self._cut_off_after else REVIEW_US)
         lost = [kept.delta for kept in page if core.holding.is_lost(kept.delta.header.namespace)]
         by_source: dict[tuple[str, bytes | None], list[DeltaId]] = {}
-        for delta in (delta for delta in lost if delta.body and not is_held_copy(delta.header)):
+        for delta in (delta for delta in lost if delta.body):
             author_org = core.trust.org_of(RecordId(delta.header.leaf))
             by_source.setdefault((delta.header.namespace, author_org), []).append(delta.id)
         self._cut_off_offers = [
@@ -316,8 +319,17 @@ class Handover(Component):
             )
             if is_answer and self._may_send(offer.namespace, offer.epoch, sender):
                 ids = [id for at, (id, _) in enumerate(offer.deltas) if at not in reply.positions]
-                return self._drop_cut_offs(ids)
+                missing = [id for id, _ in offer.deltas if id not in ids]
+                return [*self._drop_cut_offs(ids), *self._offer_held_copies(sender, missing)]
         return []
+
+    def _offer_held_copies(self, peer: PeerId, ids: list[DeltaId]) -> Effects:
+        """Has a node of this organisation fetch them. It may only now hold the namespace."""
+        core = self.core
+        kept = filter(None, map(core.reader.cut_off, ids))
+        has_copies = any(is_held_copy(entry.delta.header) for entry in kept)
+        is_colleague = core.contacts.org_of(peer) == core.own.org
+        return self._ask_to_fetch(peer) if has_copies and is_colleague else []
 
     def _drop_cut_offs(self, ids: list[DeltaId]) -> Effects:
         kept = filter(None, map(self.core.reader.cut_off, ids))

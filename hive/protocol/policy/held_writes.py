@@ -36,6 +36,7 @@ from hive.protocol.durability.collecting import ReceiptCollector
 from hive.protocol.durability.commands import AwaitDurable, CheckWrite, Durable, NotDurable
 from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.durability.placement import required_classes
+from hive.protocol.erasure.by_content import is_draft_to_hold
 from hive.protocol.erasure.receipts import Progress, erasable
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.machine import Token
@@ -134,6 +135,8 @@ class Waiting:
     drafts: dict[WriteRef, Draft]
     erasure: str
     """Says which forget has reached them, if any."""
+    late_edits: list[Draft]
+    """Those that the host must keep for review before it drops the write."""
 
 
 @record("want-pending-content", 1, bytes_max=128)
@@ -297,7 +300,7 @@ class HeldWrites(Component):
                 effects += self._clear(entry, is_closed=True)
                 del self.held[id]
             elif self._is_scanned(id, entry):
-                if reason := self._erasure(entry):
+                if (reason := self._erasure(entry)) and not self._late_edits(entry):
                     effects += self._clear(entry, reason)
                 if self._is_approved(id):
                     effects += self._perform(entry, now)
@@ -411,7 +414,9 @@ class HeldWrites(Component):
             for each in entry.unwritten
             for ref in [each.ref]
         }
-        return Waiting(write.proposal, write.requested_at_ms, drafts, self._erasure(entry))
+        erasure = self._erasure(entry)
+        late_edits = self._late_edits(entry) if erasure else []
+        return Waiting(write.proposal, write.requested_at_ms, drafts, erasure, late_edits)
 
     def forget_targets(self, requested_at_ms: int | None = None) -> dict[bytes, bytes]:
         """The targets of the held forgets, or of those from one call, each with its action."""
@@ -443,6 +448,14 @@ class HeldWrites(Component):
         for id in (*_sources(entry.write), *entry.written.values()):
             if (held := erasable(reader, id)) and held.state is State.FORGOTTEN:
                 yield f"{id.hex()[:12]} was forgotten"
+
+    def _late_edits(self, entry: _Entry) -> list[Draft]:
+        """The new texts of memories that a forget by content has erased, unless it matched them."""
+        proposal = entry.write.proposal
+        if not self._wake_reviewer or forget_of(self.core.reader, proposal.id, proposal):
+            return []
+        drafts = (each.to_draft() for each in entry.unwritten if each.kind == Kind.SUPERSEDE)
+        return [draft for draft in drafts if is_draft_to_hold(self.core, draft)]
 
     def _is_hidden(self, entry: _Entry) -> bool:
         """Whether an early forget will erase the entry's drafts once it is stored."""
@@ -484,11 +497,15 @@ class HeldWrites(Component):
         return any(each and not each.delta.body for each in sources)
 
     def forgotten(self) -> dict[bytes, str]:
-        """The actions whose drafts a forget has reached, each with the reason for its drop."""
+        """The actions whose drafts a forget has reached, each with the reason for its drop.
+
+        Those with late edits are left to the host's review.
+        """
         return {
             id: reason
             for id, entry in self.held.items()
             if self._is_scanned(id, entry) and (reason := self._erasure(entry))
+            if not self._late_edits(entry)
         }
 
     def dropped(self, now: Now) -> list[bytes]:

@@ -9,6 +9,10 @@ that organisation's nodes an empty page unasked, and they fetch the deltas, veri
 them hidden for the operator. `KeepSealed` does the same for a backup or a Postgres copy, and
 also takes a forked log's other branch from there. A write that a governance reset abandoned is
 treated like a sealed one.
+
+The held copy of a late edit (`hive.memory.held_edits`) spreads in the same way, because a node may
+get the edit only after its erasure. It has no valid signature, so a node takes it only from its own
+organisation, and only in a namespace that it stores.
 """
 
 from __future__ import annotations
@@ -18,10 +22,18 @@ from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.memory.deltas.delta import DELTA_BYTES_MAX, Delta, commitment_of, parse_delta_untrusted
+from hive.memory.deltas.delta import (
+    DELTA_BYTES_MAX,
+    Delta,
+    Kind,
+    commitment_of,
+    parse_delta_untrusted,
+)
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.receipt import Receipt, parse_receipt_untrusted
+from hive.memory.held_edits import is_held_copy
 from hive.memory.proofs.evidence import header_fault
+from hive.memory.reissue import drop_target
 from hive.policy.regions import admits
 from hive.protocol.commands import Command, Imported, KeepSealed
 from hive.protocol.component import Component, Cost
@@ -111,6 +123,8 @@ class BranchFetcher(Component):
         self._keeping: Token | None = None
         self._offered: dict[PeerId, int] = {}
         """The size of the cut-off deltas of each peer's organisation at the last offer."""
+        self._held_check = 0, False
+        """The last argument and result of `_may_have_held`."""
 
     def start(self, now: Now) -> None:
         """Starts a new pass over every connected peer, and over each that connects later."""
@@ -212,7 +226,7 @@ class BranchFetcher(Component):
             leaf = RecordId(delta.header.leaf)
             writer = RecordId(parse_receipt_untrusted(delta.receipt).receipt.node_record)
             missing |= {id: None for id in (leaf, writer) if core.trust.chain_of(id) is None}
-            if self._is_valid_but_sealed(delta, at_ms):
+            if self._is_valid_but_sealed(delta, at_ms) or self._is_own_held_copy(delta, sender):
                 writes.append(PutCutOff(delta, at_ms))
         effects = self.send(sender, WantRecords(tuple(missing)[:64])) if missing else []
         if writes:
@@ -222,6 +236,16 @@ class BranchFetcher(Component):
 
     def _is_valid_but_sealed(self, delta: Delta, at_ms: int) -> bool:
         return _is_sealed(self.core, delta) and self._is_genuine(delta, at_ms)
+
+    def _is_own_held_copy(self, delta: Delta, sender: PeerId) -> bool:
+        core = self.core
+        header = delta.header
+        orgs = {core.contacts.org_of(sender), core.trust.org_of(RecordId(header.leaf))}
+        is_intact = header.kind == Kind.MEMORY and commitment_of(delta.body) == header.commitment
+        if not (is_held_copy(header) and is_intact and orgs == {core.own.org}):
+            return False
+        is_dropped = core.reader.forgets_of(drop_target(delta.id))
+        return not is_dropped and bool(core.reader.heads(header.namespace, 1))
 
     def _is_genuine(self, delta: Delta, at_ms: int) -> bool:
         core = self.core
@@ -318,6 +342,9 @@ class BranchFetcher(Component):
 
     # A holder.
 
+    def ask_to_fetch(self, peer: PeerId) -> Effects:
+        return self.send(peer, _OFFER)
+
     def _offer(self) -> Effects:
         """Tells each peer once that more of its organisation's deltas are cut off here.
 
@@ -326,14 +353,28 @@ class BranchFetcher(Component):
         """
         core = self.core
         effects: Effects = []
-        may_have_sealed = core.trust.revocation_index or core.policies.last_reset()
-        sizes = core.reader.cut_off_bytes() if may_have_sealed else {}
+        sizes: dict[bytes, int] = {}
+        own_size = core.quotas.cut_off_bytes.get(core.own.org, 0)
+        if core.trust.revocation_index or core.policies.last_reset():
+            sizes = core.reader.cut_off_bytes()
+        elif own_size and self._may_have_held(own_size):
+            sizes[core.own.org] = own_size
+        else:
+            self._offered.clear()
         for peer in core.connected if sizes else ():
             if core.contacts.speaks(peer, self.version):
                 size = sizes.get(core.contacts.org_of(peer) or b"", 0)
                 effects += self.send(peer, _OFFER) if size > self._offered.get(peer, 0) else []
                 self._offered[peer] = size
         return effects
+
+    def _may_have_held(self, own_size: int) -> bool:
+        """Whether any cut-off delta may be a held copy. It reads a page when the size changes."""
+        if own_size != self._held_check[0]:
+            page = self.core.reader.cut_offs(PAGE_COUNT)
+            has_copy = any(is_held_copy(kept.delta.header) for kept in page)
+            self._held_check = own_size, has_copy or len(page) == PAGE_COUNT
+        return self._held_check[1]
 
     def cost(self, message: Record) -> Cost:
         return (1 + len(message.envelopes), 0) if isinstance(message, Branches) else (16, 1)
@@ -353,14 +394,12 @@ class BranchFetcher(Component):
             header = kept.delta.header
             is_askers = contact is not None and header.writer == contact.chain.identity
             is_orgs = core.trust.org_of(RecordId(header.leaf)) == core.contacts.org_of(asker)
-            is_sealed = bool(contact and is_orgs and kept.delta.body) and _is_sealed(
-                core, kept.delta
-            )
-            if not (is_askers or is_sealed) or not _may_receive(core, asker, kept.delta):
+            is_due = bool(contact and is_orgs and kept.delta.body) and _is_for_org(core, kept.delta)
+            if not (is_askers or is_due) or not _may_receive(core, asker, kept.delta):
                 after = (header.hlc, b"") if header.hlc > after[0] else after
                 continue
             after = kept.position
-            if is_sealed or _has_forked(core, header.chain):
+            if is_due or _has_forked(core, header.chain):
                 envelopes.append(
                     core.hidden.as_shown(Held(0, kept.delta, State.LIVE)).delta.to_bytes()
                 )
@@ -378,6 +417,11 @@ def _may_receive(core: Core, peer: PeerId, delta: Delta) -> bool:
     if is_dropped and not admits(header.residency, core.contacts.region_of(peer) or ""):
         return False
     return core.access.may_hold(peer, header.namespace, header.residency)
+
+
+def _is_for_org(core: Core, delta: Delta) -> bool:
+    """Whether the other nodes of its organisation may fetch a cut-off delta."""
+    return is_held_copy(delta.header) or _is_sealed(core, delta)
 
 
 def _is_sealed(core: Core, delta: Delta) -> bool:

@@ -1,9 +1,12 @@
 """A forget also takes the updates that another node made before it heard of the forget."""
 
+from dataclasses import replace
+
 import pytest
 
+from hive.api.erasure.late_edits import LateEdits
 from hive.api.erasure.steps import checking
-from tests.api.erasure.erasure_world import FORGETS, SECRET, scenario
+from tests.api.erasure.erasure_world import EDITS, FORGETS, SECRET, Client, scenario
 from tests.support.node import offline
 
 SHARED = "commons/notes"
@@ -111,6 +114,9 @@ def test_after_a_forget_by_content_a_new_text_is_held_until_a_person_decides():
         pending = {"acme-1": "pending", "acme-2": "pending", "bell-1": "erased"}
         assert await one.receipts(dropped) == pending
 
+        everything = await one.cut_off_restore(all=True)
+        assert not everything["restored_count"]
+        assert "not restored (4)" in str(everything["warnings"])
         await one.cut_off_restore(ids=[held["The offer is signed"]])
         await one.cut_off_drop(ids=[held[f"{SECRET} to drop"]])
         await two.forget(ids=[erased])
@@ -144,6 +150,183 @@ def test_a_held_edit_is_no_sealed_write_of_its_revoked_author():
             node = world.node(name)
             (kept,) = node.store.cut_offs(2)
             assert not node.history.awaits_restore(kept)
+
+
+@pytest.mark.parametrize("key", [None, "rest"])
+def test_a_cut_off_edit_with_a_new_text_is_held(key):
+    @scenario
+    async def _(world, one, two):
+        await two.agent_issue(name="editor")
+        notes = "acme/notes"
+        retagged = await one.write(f"{SECRET} sleeps", notes, tags=["draft"])
+        ended = await one.write("Somebody sleeps", notes)
+        id = await apart(world, one, notes, tags=["draft"], key=key)
+        await two.update(id=id, text="Somebody rests at one", tags=["new"], agent="editor")
+        await two.update(id=id, tags=["final"], agent="editor")
+        await two.update(id=retagged, tags=["final"], agent="editor")
+        await two.update(id=ended, text=f"{SECRET} wakes", agent="editor")
+        await world.revoke_agent("acme-2", "editor")
+        await come_to_rest(world)
+        assert len((await one.cut_off_list())["entries"]) == 4
+        await one.forget(ids=[ended])
+        await one.forget_matching(tags=["draft"])
+        await come_to_rest(world)
+        held = await held_texts(one)
+        assert list(held) == ["Somebody rests at one"]
+        assert await held_texts(two) == held
+        assert not await one.traces()
+        assert not await two.traces()
+        assert (await one.receipts(id))["acme-2"] == "pending"
+        await one.cut_off_restore(ids=list(held.values()))
+        await come_to_rest(world)
+        assert [x["tags"] for x in (await two.list(prefix=notes))["memories"]] == [["final"]]
+        assert set((await one.receipts(id)).values()) == {"erased"}
+
+
+@pytest.mark.parametrize("key", [None, "rest"])
+def test_an_edit_that_awaits_approval_is_kept_in_its_outbox(key):
+    @scenario
+    async def _(world, one, two):
+        ids = [await one.write(f"{SECRET} {n}", EDITS, tags=["draft"]) for n in range(3)]
+        id = await one.write(f"{SECRET} rests", EDITS, tags=["draft"], key=key)
+        retagged, matching, erased = ids
+        await world.settle()
+        action = await two.request("update", id=id, text="Somebody rests", tags=["final"])
+        await two.request("update", id=retagged, tags=["final"])
+        await two.request("update", id=matching, text=f"{SECRET} is still a draft")
+        await two.request("update", id=erased, text=f"{SECRET} to erase", tags=["final"])
+        await one.forget_matching(tags=["draft"])
+        await come_to_rest(world)
+        entries = (await two.outbox_list())["entries"]
+        assert [entry["state"] for entry in entries] == ["refused"] * 2
+        assert "outbox" in str(await two.doctor())
+        assert await one.state(action) != "pending"
+        assert await two.texts(EDITS) == []
+        assert (await one.receipts(id))["acme-2"] == "pending"
+        await one.forget(ids=[erased])
+        await come_to_rest(world)
+        assert not await one.traces()
+        assert not await two.traces()
+        await two.outbox_retry(overwrite=True)
+        await come_to_rest(world)
+        assert await one.texts(EDITS) == ["Somebody rests"]
+        assert set((await one.receipts(id)).values()) == {"erased"}
+
+
+def test_every_node_gets_a_held_copy_although_the_edit_reached_it_erased(monkeypatch):
+    async def only_on_second(self, edits):
+        return await forget_if_late(self, edits) if self._node.own.name == "acme-2" else []
+
+    forget_if_late = LateEdits._forget_if_late
+    monkeypatch.setattr(LateEdits, "_forget_if_late", only_on_second)
+
+    @scenario
+    async def _(world, one, two):
+        id = await apart(world, one, tags=["draft"], scope_id="bob")
+        await two.update(id=id, text=f"{SECRET} rests at one", tags=["final"])
+        await one.forget_matching(tags=["draft"])
+        await come_to_rest(world)
+        await come_to_rest(world)
+        assert list(await held_texts(one)) == [f"{SECRET} rests at one"]
+        assert not world.node("bell-1").store.cut_offs(1)
+        await one.forget_matching(namespace=SHARED, scope_id="bob")
+        await come_to_rest(world)
+        assert not await one.traces()
+        assert not await two.traces()
+
+
+def test_an_edit_between_a_listing_and_the_forget_of_its_ids_is_held():
+    @scenario
+    async def _(world, one, two):
+        first = await one.write(f"{SECRET} offer", SHARED, tags=["draft"])
+        listed = (await one.update(id=first, text=f"{SECRET} better offer"))["id"]
+        retagged = await one.write(f"{SECRET} plan", SHARED, tags=["draft"])
+        replaced = await one.write(f"{SECRET} door", SHARED, tags=["draft"], key="door")
+        await one.update(id=listed, text="The offer is signed", tags=["final"])
+        await one.update(id=retagged, tags=["final"])
+        await one.write("Another door", SHARED, key="door")
+        done = await one.forget(ids=[listed, retagged, replaced], hold_edits=True)
+        assert "edited after they were listed" in str(done["warnings"])
+        await come_to_rest(world)
+        assert list(await held_texts(one)) == ["The offer is signed"]
+        assert await two.texts(SHARED) == ["Another door"]
+        assert not await one.traces()
+
+
+def test_a_put_that_repeats_a_held_text_is_held_with_its_own_tags():
+    @scenario
+    async def _(world, one, two):
+        id = await apart(world, one, key="price", tags=["draft"])
+        await two.update(id=id, text="The price is 120")
+        await two.write("The price is 120", SHARED, key="price", tags=["final"])
+        for _ in range(2):
+            await one.forget_matching(tags=["draft"])
+            await come_to_rest(world)
+        (held,) = (await one.cut_off_list())["entries"]
+        await one.cut_off_restore(ids=[held["id"]])
+        assert (await one.get(key="price", namespace=SHARED))["tags"] == ["final"]
+
+
+def test_a_partner_can_leave_no_held_copy_on_a_node():
+    @scenario
+    async def _(world, one, two):
+        partner = Client(world, "bell-1")
+        for node, text in ((partner, SECRET), (two, "A correction")):
+            id = await node.write("A draft", SHARED)
+            await node.update(id=id, text=text)
+            await node.forget(ids=[id], hold_edits=True)
+        await come_to_rest(world)
+        assert list(await held_texts(partner)) == [SECRET]
+        assert not await one.traces()
+
+        node = world.node("acme-1")
+        (own,) = node.store.cut_offs(2)
+        (foreign,) = world.node("bell-1").store.cut_offs(2)
+        altered = replace(own.delta, body=foreign.delta.body)
+        for copy, sender, is_kept in (
+            (own.delta, "acme-2", True),
+            (own.delta, "bell-1", False),
+            (foreign.delta, "bell-1", False),
+            (foreign.delta, "acme-2", False),
+            (altered, "acme-2", False),
+        ):
+            peer = world.node(sender).own.peer
+            assert node.peer.healing.branches._is_own_held_copy(copy, peer) == is_kept
+
+
+def test_each_filter_on_content_holds_and_a_confirmed_repeat_spares_the_copies():
+    @scenario
+    async def _(world, one, two):
+        ids = [
+            await one.write("Eva's plan", SHARED),
+            await one.write("An offer", SHARED, kind="sketch"),
+        ]
+        ids.append(await apart(world, one, metadata={"state": "draft"}))
+        for number, id in enumerate(ids):
+            await two.update(id=id, text=f"Correction {number}")
+        await one.forget_matching(contains="Eva")
+        await one.forget_matching(kinds=["sketch"])
+        await one.forget_matching(where={"state": "draft"})
+        await come_to_rest(world)
+        await one.forget(ids=ids, hold_edits=True)
+        assert len(await held_texts(one)) == 3
+
+
+def test_a_dropped_edit_is_not_held_by_a_node_that_gets_it_later(monkeypatch):
+    async def do_nothing(*_):
+        pass
+
+    monkeypatch.setattr(LateEdits, "_forget", do_nothing)
+
+    @scenario
+    async def _(world, one, two):
+        id = await apart(world, one)
+        await two.update(id=id, text="A correction")
+        await two.forget(ids=[id], hold_edits=True)
+        await world.advance(2)
+        await two.cut_off_drop(ids=[(await held_texts(two))["A correction"]])
+        await come_to_rest(world)
+        assert not world.node("acme-1").store.cut_offs(1)
 
 
 def test_a_put_survives():

@@ -12,6 +12,7 @@ from hive.api.erasure.filtering import queued_forget_of
 from hive.api.erasure.rights import require_task_may_forget
 from hive.api.erasure.steps.plan import Fate, Plan, Selection, Target
 from hive.api.erasure.steps.related import pending_targets, with_related
+from hive.api.erasure.steps.unseen import without_unseen
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.forget_marks import ending, holding
@@ -24,7 +25,7 @@ from hive.wire.ids import DeltaId
 
 async def plan_forget(call: Call, selection: Selection, reason: str) -> Plan:
     """Raises `NotPermitted` if the agent may not forget an entry that must go too."""
-    entries = await with_related(call, selection)
+    entries = await without_unseen(call, selection, await with_related(call, selection))
     erased_before = await _targets_of_earlier_forgets(call)
     if call.earlier.ids:  # a repeat spares what was written after the first request
         first_hlc = call.require_stored(call.earlier.ids[0]).delta.header.hlc

@@ -31,6 +31,8 @@ class Selection:
     """The entries that take no related ones with them, because their memory may live on."""
     holds_late_edits: bool = False
     """The entries were chosen by their content, which a concurrent update may have changed."""
+    confirmed: set[DeltaId] = field(default_factory=set)
+    """The ids that the caller found by content. A version that it cannot have seen is spared."""
     ownerless: list[Held] = field(default_factory=list)
     """Further entries, which only the operator may erase, and which the agent may not read."""
     on_conflict: OnConflict = OnConflict.DEFAULT

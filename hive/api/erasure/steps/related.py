@@ -82,9 +82,12 @@ async def _queued_writes(call: Call, selection: Selection, entries: Sequence[Hel
 
 
 async def _pending_puts(call: Call, selection: Selection) -> list[Action]:
-    """The pending writes of a forgotten key. They need not build on any of its versions."""
+    """The pending writes of a forgotten key. They need not build on any of its versions.
+
+    A forget by content takes only the pending writes that match.
+    """
     others = [write for write in own_open_writes(call, "") if write not in selection.pending_writes]
-    if not others:
+    if not others or selection.holds_late_edits:
         return []
     entries = (held for held in selection.entries if held.delta.id not in selection.alone)
     keys = await _keys(selection, entries)

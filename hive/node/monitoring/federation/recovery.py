@@ -190,9 +190,9 @@ def cut_off_findings(node: NodeParts, count_max: int | None = None) -> list[Find
         "Read them with `hive cut-off list`. If no thief wrote them, run `hive "
         "cut-off restore --all`; otherwise `hive cut-off drop ID`."
     )
-    if held:  # `--all` would restore these too
+    if held:
         detail += f"; edits of forgotten memories: {len(held)}"
-        remedy = f"First decide on those with the cause `forget`. {_HELD_REMEDY} Then: {remedy}"
+        remedy += f" That leaves those with the cause `forget`. {_HELD_REMEDY}"
     return [
         Code.WRITES_CUT_OFF.finding(
             cause="A revocation cut off entries of this organisation. Such writes are hidden, "
