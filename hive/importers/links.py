@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -17,6 +18,7 @@ from hive.importers.dates import DateReader, Period
 from hive.importers.edges import graphml, json_graphs, sniffing, tables
 from hive.importers.edges.columns import REQUIRED, Findings, Pairs, Row, fields_of
 from hive.importers.edges.exports import ExportedState
+from hive.importers.formats.legacy import MisreadingDateReader
 from hive.importers.model import PLACEMENT_FIELDS, Document, Item, Origin, Reading, with_skip_hint
 from hive.importers.passages import canonical
 from hive.importers.text import decode, require_ordered_marks, unfenced
@@ -49,6 +51,7 @@ class LinkFile:
         *,
         reading: Reading | None = None,
         inclusive_end: bool = False,
+        date_reader: type[DateReader] = DateReader,
     ) -> None:
         self._name = name
         sniffing.refuse_binary_formats(name, content)
@@ -56,7 +59,7 @@ class LinkFile:
             encoding = declared[1].decode()
         self._text = unfenced(decode(name, content, encoding))
         self._reading = reading or Reading()
-        self._dates = DateReader(self._text, self._reading.date_order, assumes_day_first=True)
+        self._dates = date_reader(self._text, self._reading.date_order, assumes_day_first=True)
         self._inclusive_end = inclusive_end
         self._findings = Findings()
         self.exported = ExportedState()
@@ -120,7 +123,22 @@ class LinkFile:
         document.doubt = self._findings.doubt
         document.origins = self._origins
         document.invalid_triples = self._invalid_triples
+        if self._dates.is_corrected:
+            with suppress(LocalError):  # then no import has stored this file in that way
+                document.previous.append(self._misread(path, name))
         return document
+
+    def _misread(self, path: Path, name: str) -> Document:
+        """The links as a stored source may have them; see `formats.legacy`."""
+        file = LinkFile(
+            self._name,
+            self._text.encode(),
+            "utf-8",
+            reading=self._reading._replace(skips_invalid=True),
+            inclusive_end=self._inclusive_end,
+            date_reader=MisreadingDateReader,
+        )
+        return file.document(path, name)
 
     def check(self) -> int:
         """Validates the whole file and returns its number of links."""

@@ -14,7 +14,7 @@ from typing import Final
 from hive.errors import LocalError
 from hive.importers import files
 from hive.importers.destinations import Destination, Destinations
-from hive.importers.formats.front_matter import keys_with_synonyms
+from hive.importers.formats.front_matter import keys_with_synonyms, may_lose_spelling
 from hive.importers.model import Document, Reading, Rules
 from hive.importers.rows.history import Kind
 from hive.importers.rows.identities import text_rows
@@ -37,9 +37,12 @@ class SourceReader:
     ) -> None:
         self._destinations = destinations
         self._given = given
-        notes = (x for x in paths if x.suffix.lower() in files.MARKDOWN and x.is_file())
+        notes = list(filter(_is_note, paths))
         self._text_keys = {path: self._remembered_keys(path) for path in notes}
-        keys = keys_with_synonyms(_texts_of(self._text_keys, encoding))
+        if len(notes) == 1 and any(map(may_lose_spelling, _texts_of(notes, encoding))):
+            with suppress(OSError):  # a file can be readable in a folder that cannot be listed
+                notes += filter(_is_note, notes[0].parent.iterdir())
+        keys = keys_with_synonyms(_texts_of(notes, encoding))
         keys.update(*filter(None, self._text_keys.values()))
         self._of_notes = given._replace(columns=tuple(sorted(keys)) or None)
 
@@ -76,6 +79,10 @@ class SourceReader:
             is_other = previous.items != document.items or files.has_reading(path)
             document.previous = [previous] * is_other + previous.previous
         return document
+
+
+def _is_note(path: Path) -> bool:
+    return path.suffix.lower() in files.MARKDOWN and path.is_file()
 
 
 def _texts_of(notes: Iterable[Path], encoding: str | None) -> Iterator[str]:

@@ -157,12 +157,12 @@ class StoredVersions:
 
 def current_item(client: Caller, id: str) -> Item:
     """A memory's current version. It has no date, because `get` reports one for every memory."""
-    return _item_of(client.call("get", id=id))
+    return item_of(client.call("get", id=id))
 
 
 def recent_versions(client: Caller, id: str) -> list[Item]:
     """The first page of a memory's history, without dates. Empty if it has just been erased."""
-    return list(map(_item_of, _history_page(client, id)))
+    return list(map(item_of, _history_page(client, id)))
 
 
 def version_ids(client: Caller, id: str) -> list[str]:
@@ -177,7 +177,7 @@ def _history_page(client: Caller, id: str) -> list[dict[str, Any]]:
         return []
 
 
-def _item_of(memory: dict[str, Any]) -> Item:
+def item_of(memory: dict[str, Any]) -> Item:
     values = {name: memory[name] for name in FIELDS if name != "created_at_ms"}
     values["tags"] = tuple(memory["tags"])
     values["metadata"] = encode_metadata(memory["metadata"])

@@ -40,20 +40,48 @@ def test_a_sync_corrects_values_and_keeps_edits_erasures_and_headers(site):
     assert site.run("import notes --sync")["imported"] == 0
 
 
+def test_a_sync_corrects_a_header_and_links_and_keeps_what_was_changed_in_hive(site):
+    site.run("init")
+    people = "Ida Lang,Attic", "Tom Fuchs,Cellar", "Lea Moser,Annex", "Udo Kern,Yard"
+    site.write("rooms.csv", '"Who\nit is",Where', *people)
+    links = (f"{name},runs,depot,202605171030" for name in ("Ann", "Max"))
+    site.write("links.csv", "subject,relation,object,valid_from", *links)
+    site.run("import rooms.csv")
+    site.run("kg import links.csv")
+    assert "Ida Lang: Udo Kern\nAttic: Yard" in site.texts()
+    site.run(f"update {site.id_of('Tom')} 'Tom has left'")
+    site.run(f"forget {site.id_of('Lea')}")
+    (of_ann,) = site.run("kg query Ann")["links"]
+    site.run(f"kg invalidate {of_ann['id']}")
+
+    site.install()
+    site.run("import rooms.csv --sync")
+    rows = [f"Who\nit is: {row}" for row in ("Ida Lang\nWhere: Attic", "Udo Kern\nWhere: Yard")]
+    assert site.texts() == ["Tom has left", *rows]
+    assert [site.run("kg import links.csv")["written"] for _ in range(2)] == [1, 0]
+    links = site.run("kg query depot --direction in")["links"]
+    assert [(x["subject"], x["valid_from"][:16]) for x in links] == [("Max", "2026-05-17T10:30")]
+
+
 def test_a_sync_gives_each_of_two_sources_its_own_memory(site):
     site.run("init")
     for town in ("linz", "graz"):
-        site.write(f"{town}/site.md", "Wear a helmet.\n", "Sign the book.\n", f"This is {town}.")
+        site.write(f"{town}/site.md", "Wear a helmet.\n", "Sign the book.\n", "Gate 4 is open.\n")
+        site.write(f"{town}/town.md", f"This is {town}.")
         site.run(f"import {town}")
     site.run(f"update {site.id_of('book')} 'Show your badge.'")
+    site.run(f"kg invalidate {site.id_of('Gate')} --valid-until 2020-01-01")
     assert site.texts().count("Wear a helmet.") == 1
 
     site.install()
-    written = [site.run(f"import {town} --sync")["imported"] for town in ("graz", "linz", "graz")]
-    assert written == [1, 0, 0]
+    done = [site.run(f"import {town} --sync") for town in ("graz", "linz", "graz")]
+    assert [(x["imported"], x["changed_in_hive"]) for x in done] == [(3, 0), (0, 2), (0, 2)]
     assert "Sign the book." not in site.texts()
+    assert site.texts().count("Show your badge.") == 2
+    ends = [x.get("invalidated_from_ms") for x in site.memories() if "Gate" in x["text"]]
+    assert ends == [1_577_836_800_000] * 2
     site.run(f"forget --source {site.folder / 'graz'} --yes")
-    assert {"Wear a helmet.", "This is linz."} <= set(site.texts())
+    assert {"Wear a helmet.", "Show your badge.", "This is linz."} <= set(site.texts())
 
 
 def test_default_imports_stay_private_and_shared_ones_stay_shared(site):

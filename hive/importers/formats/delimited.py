@@ -16,7 +16,7 @@ from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
 from hive.errors import ConfigError
-from hive.importers.formats.headers import Row, given_header, name_score
+from hive.importers.formats.headers import Row, given_header, has_gap, name_score
 from hive.importers.model import Reading, Rules, TooLarge
 from hive.importers.text import lines_with_ends
 
@@ -42,6 +42,8 @@ class Table(NamedTuple):
     is_quoted: bool = True
     header: Row = NO_ROW
     """Its line is 0 if the file has none."""
+    misreads: bool = False
+    """Takes each row for a single line; see `legacy`."""
 
     def rows(self) -> Iterator[Row]:
         """All that are not empty, also the header and the titles above it."""
@@ -77,13 +79,14 @@ class Table(NamedTuple):
                 if reader.line_num > line:  # nothing shows where the next row starts
                     message = f"{self.name}:{line}: invalid CSV ({error})"
                     raise ConfigError(message, hint=hint) from None
-                yield Row(line, [], 0, ConfigError(f"invalid CSV ({error})", hint=hint))
+                fault = ConfigError(f"invalid CSV ({error})", hint=hint)
+                yield Row(line, [], 0, fault, last_line=line)
                 continue
             width = len(cells)
             while cells and not cells[-1]:
                 cells.pop()
             if cells:
-                yield Row(line, cells, width)
+                yield Row(line, cells, width, last_line=line if self.misreads else reader.line_num)
 
     def fault_of(self, row: Row) -> ConfigError | None:
         count = self.header.width
@@ -116,10 +119,10 @@ class _Candidate(NamedTuple):
     def is_title_of(self, other: _Candidate) -> bool:
         """Whether the other header lies below, and is not a row of this table."""
         line = other.table.header.line
-        follows_gap = bool(self.below) and self.table.header.line + 1 < self.below[0].line == line
-        if follows_gap and other.full_share > self.full_share:
-            return True
         header = self.table.header
+        is_next = bool(self.below) and self.below[0].line == line
+        if is_next and has_gap(header, self.below[0]) and other.full_share > self.full_share:
+            return True
         is_prose = header.is_spaced and header.line < line and not other.table.header.is_spaced
         has_names = is_prose and name_score(other.table.header, other.below) > name_score(header)
         if has_names and other.full_share >= self.full_share:
@@ -127,13 +130,15 @@ class _Candidate(NamedTuple):
         return any(row.line == line and row.width <= 1 for row in self.below)
 
 
-def find_table(name: str, text: str, reading: Reading, find_header: HeaderFinder) -> Table | None:
+def find_table(
+    name: str, text: str, reading: Reading, find_header: HeaderFinder, *, misreads: bool = False
+) -> Table | None:
     """None if no delimiter gives a header."""
     sample = _sample_of(text)
     candidates = []
     for delimiter in reading.delimiter or DELIMITERS:
         is_quoted = _is_quoted(name, sample, delimiter, reading)
-        table = Table(name, sample, delimiter, is_quoted is not False)
+        table = Table(name, sample, delimiter, is_quoted is not False, misreads=misreads)
         rows = _sampled_rows(table) if reading.delimiter or delimiter in sample else []
         header = given_header(reading.columns, rows) if reading.columns else find_header(rows)
         if not header or header.width <= 1:
@@ -211,12 +216,11 @@ def _sampled_rows(table: Table) -> list[Row]:
         pass
     mark = table.delimiter
     lines = [line.rstrip(f"{mark}\r\n") for line in lines_with_ends(table.text)]
-    return [
-        row._replace(is_spaced=mark not in lines[row.line - 1].replace(f"{mark} ", ""))
-        if mark in ",;" and len(row.cells) > 1
-        else row
-        for row in rows
-    ]
+    for at, row in enumerate(rows):
+        if mark in ",;" and len(row.cells) > 1:
+            text = "".join(lines[row.line - 1 : row.last_line])
+            rows[at] = row._replace(is_spaced=mark not in text.replace(f"{mark} ", ""))
+    return rows
 
 
 def _is_quoted(name: str, text: str, delimiter: str, reading: Reading) -> bool | None:

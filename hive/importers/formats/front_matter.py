@@ -136,6 +136,13 @@ def _masked(source: str) -> str:
     return _HASH_IN_TEXT.sub(rf"\1{_MASKED_HASH}", source)
 
 
+def may_lose_spelling(note: str) -> bool:
+    """Whether its front matter has a number such as `1.10`, which would be stored as `1.1`."""
+    block = _BLOCK.match(note, 0, 2 * CHARACTERS_MAX)
+    texts = _NUMBER.findall(block[1]) if block else ()
+    return any(str(number) != text for text in texts for number in _numbers(text))
+
+
 def keys_with_synonyms(notes: Iterable[str]) -> set[str]:
     """The keys that spell one number in two ways. It parses only the notes that may have one."""
     blocks = (_BLOCK.match(text, 0, 2 * CHARACTERS_MAX) for text in notes)

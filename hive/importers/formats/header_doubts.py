@@ -70,7 +70,7 @@ def _counts_up(row: Row) -> bool:
 def _header_after_gap(rows: Sequence[Row]) -> Row | None:
     """The row below the first blank line, if it looks like a header too."""
     for at, (upper, lower) in enumerate(pairwise(rows[: headers.TITLE_COUNT_MAX]), 1):
-        if lower.line - upper.line > 1 + "".join(upper.cells).count("\n"):
+        if headers.has_gap(upper, lower):
             below = rows[at + 1 :]
             is_full = len(lower.cells) >= len(rows[0].cells)
             if not (below and is_full) or any(map(is_missing, lower.cells)):

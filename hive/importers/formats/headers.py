@@ -51,6 +51,13 @@ class Row(NamedTuple):
     """Set if the line has misplaced quotes, or is a doubtful header."""
     is_spaced: bool = False
     """Whether a space follows each comma or semicolon, as in prose. Only set in a sample."""
+    last_line: int = 0
+    """It is below `line` if a cell has a line break."""
+
+
+def has_gap(upper: Row, lower: Row) -> bool:
+    """Whether a blank line separates a row from the next."""
+    return upper.last_line + 1 < lower.line
 
 
 def given_header(columns: Sequence[str], rows: Sequence[Row]) -> Row:
@@ -62,7 +69,7 @@ def given_header(columns: Sequence[str], rows: Sequence[Row]) -> Row:
             return row
         is_short = 0 < len(names) == len(row.cells) and set(names) <= set(columns)
         if is_short and not header.line and (len(names) > 1 or row is rows[0]):
-            header = header._replace(line=row.line)
+            header = header._replace(line=row.line, last_line=row.last_line)
     return header
 
 
@@ -101,8 +108,7 @@ def likely_header(rows: Sequence[Row], *, is_new: bool) -> Row | None:
         is_header = lead < 0 or is_record
     if is_header:
         return rival
-    follows_gap = rows[at - 1].line < row.line - 1
-    return in_doubt(rival, row, row) if is_new and not follows_gap else row
+    return in_doubt(rival, row, row) if is_new and not has_gap(rows[at - 1], row) else row
 
 
 def _prose_count(rows: Sequence[Row]) -> int:
@@ -119,7 +125,7 @@ def _label_count(rows: Sequence[Row]) -> int:
     """How many of the first rows are like `Month:,May`, if a blank line ends them."""
     others = (at for at, row in enumerate(rows) if row.cells[1:] and not row.cells[0].endswith(":"))
     count = next(others, 0)
-    follows_gap = 0 < count < TITLE_COUNT_MAX and rows[count - 1].line < rows[count].line - 1
+    follows_gap = 0 < count < TITLE_COUNT_MAX and has_gap(rows[count - 1], rows[count])
     return count if follows_gap and not _is_record(rows[count], rows[count + 1 :]) else 0
 
 
@@ -131,7 +137,7 @@ def _first_full(rows: Sequence[Row]) -> int:
     count = counts.most_common(1)[0][0] if counts else 1
     wide = (at for at, row in enumerate(rows) if row.width >= width and len(row.cells) >= count)
     at = next(wide, rows.index(split[0]))
-    is_adjacent = at > 0 and rows[at - 1].line == rows[at].line - 1
+    is_adjacent = at > 0 and not has_gap(rows[at - 1], rows[at])
     if is_adjacent and len(rows[at - 1].cells) >= len(rows[at].cells):
         return at - 1  # only the records end with a delimiter
     return at
@@ -170,10 +176,12 @@ def _rivals(above: Sequence[Row], row: Row, below: Sequence[Row]) -> list[Row]:
     is_prose = row.is_spaced and 2 * sum(lower.is_spaced for lower in below) > len(below)
     is_record = _is_record(row, below)
     rivals = []
-    for distance, upper in enumerate(reversed(above[-TITLE_COUNT_MAX:]), 1):
+    is_above_gap = False
+    for lower, upper in pairwise([row, *reversed(above[-TITLE_COUNT_MAX:])]):
+        is_above_gap |= has_gap(upper, lower)
         if len(upper.cells) >= len(row.cells):
             is_rival = upper.is_spaced
-        elif upper.line < row.line - distance:  # a blank line ends a title
+        elif is_above_gap:  # a blank line ends a title
             is_rival = False
         elif upper.width == 1:
             is_rival = is_prose or is_record or _value_count(row, below) == len(row.cells)

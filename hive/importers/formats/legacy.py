@@ -3,8 +3,8 @@
 The first import of such a source also reads its file in this way, to find what each row was stored
 as (`hive.importers.rows.rereading`). So nothing here may change.
 
-Later sources may still have misread some dates, and `null` in front matter. A file that has such a
-value is read a second time, with `Document.misreads`.
+Later sources may still have misread some dates, `null` in front matter, and a header with a line
+break. A file that has one of these is read a second time, with `Document.misreads`.
 """
 
 from __future__ import annotations

@@ -39,7 +39,8 @@ _NUMERIC_FIELDS: Final = ("priority", "confidence", "created_at_ms")
 
 def read(document: Document, text: str) -> None:
     reading = document.reading
-    table = delimited.find_table(document.name, text, reading, partial(_header, reading))
+    header = partial(_header, reading)
+    table = delimited.find_table(document.name, text, reading, header, misreads=document.misreads)
     table = table or delimited.single_column(document.name, text, reading)
     if any(table.rows()):
         add_rows(document, table)
@@ -106,6 +107,7 @@ def add_rows(document: Document, table: Table) -> None:
                     raise fault
                 with document.record_without_data(cells) as kept:
                     _add_row(document, kept, fields, numbers, place)
+        document.is_corrected |= row.line <= header.line and row.line < row.last_line
         widths += [row.width] * (row.line > header.line)
         last_line = row.line
     document.note_last_row(LastRow.of(last_line, widths, table.text))

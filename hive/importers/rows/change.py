@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import Any
 
 from hive.graph.model import Fact
 from hive.importers.formats.tables import with_cells
@@ -39,6 +40,8 @@ class Change:
     """New rows, each with the item of another file whose memory it shares."""
     earlier: list[tuple[Item, Record]] = field(default_factory=list)
     """New items, each with a dropped record that a forget of it names as a copy."""
+    copied_edits: dict[Item, dict[str, Any]] = field(default_factory=dict)
+    """For new items that replace a memory which was changed in hive: its current version."""
     hidden: dict[str, Reason] = field(default_factory=dict)
     """The contents that stay out for the paragraph that they come from."""
     reread: set[str] = field(default_factory=set)

@@ -201,7 +201,7 @@ class Changes:
         for change in self.all:
             self.adoption.finish_batches(change.source)
         may_update = not (self._options.keep_old or "supersede" in self._history.denied)
-        for change in self.texts:
+        for change in self.all:
             for previous in change.document.previous:
                 follow_rows(self._history, change, previous, may_update=may_update)
         shared = SharedRecords(self._history, self.sources, self.texts)
@@ -226,7 +226,7 @@ class Changes:
         shared.release(self.all)
         shared.write_once(self.texts)
         if self._options.sync:
-            shared.separate()
+            shared.separate(self._client)
 
     def _require_headers(self) -> None:
         """A source goes on with a doubtful header only if it has had such columns."""

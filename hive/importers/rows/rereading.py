@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
@@ -18,7 +18,7 @@ from typing import Final
 from hive.importers.model import Document, Rules
 from hive.importers.rows.change import Change
 from hive.importers.rows.history import History
-from hive.importers.rows.identities import text_rows
+from hive.importers.rows.identities import link_row, text_rows
 from hive.importers.rows.pieces import possible_rows
 from hive.importers.rows.planning import NO_MARK, Action, Event, Record, Row, State
 from hive.importers.rows.withholding.sketches import sketch_of
@@ -32,9 +32,10 @@ def follow_rows(history: History, change: Change, previous: Document, *, may_upd
     for record in history.records(change.source.id):
         if record.state not in (State.ENDED, State.RELEASED):
             records[record.last.content].append(record)
-    old_rows = text_rows(previous, ())[0]
+    has_links = change.source.kind.has_links
+    old_rows = list(map(link_row, previous.links)) if has_links else text_rows(previous, ())[0]
     change.reread.update(row.content for row in old_rows if change.is_note)
-    if previous.reading.rules is not Rules.LEGACY:  # by which no paragraphs were joined
+    if change.is_note and previous.reading.rules is not Rules.LEGACY:  # which joined no paragraphs
         old_rows = possible_rows(previous, old_rows)
         change = replace(change, rows=possible_rows(change.document, change.rows))
     id_counts = Counter(identity for identity, _ in {row[:2] for row in change.rows})
@@ -80,6 +81,9 @@ def same_rows(
     previous: Document, old_rows: Sequence[Row], change: Change, lost: Container[str] = ()
 ) -> Iterator[tuple[Row, Row]]:
     """Pairs of an old and a new row. If a row was several, one with a `lost` content is taken."""
+    if change.source.kind.has_links:
+        yield from _same_links(previous, old_rows, change)
+        return
     if previous.records or change.document.records:
         yield from _on_same_line(previous, old_rows, change)
         return
@@ -102,6 +106,18 @@ def same_rows(
         elif olds:
             gone = next((old for old in olds if old.content in lost), None)
             yield from ((gone or olds[min(at, len(olds) - 1)], row) for at, row in enumerate(rows))
+
+
+def _same_links(
+    previous: Document, old_rows: Sequence[Row], change: Change
+) -> Iterator[tuple[Row, Row]]:
+    """Several links can have one place, as in JSON without line breaks."""
+    olds: dict[tuple[str, str], deque[Row]] = defaultdict(deque)
+    for place, old in zip(previous.link_places, old_rows, strict=True):
+        olds[place, old.erasure_mark].append(old)
+    for place, row in zip(change.places, change.rows, strict=True):
+        if same := olds[place, row.erasure_mark]:
+            yield same.popleft(), row
 
 
 def _on_same_line(

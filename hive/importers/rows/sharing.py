@@ -11,7 +11,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
-from hive.importers.model import Item
+from hive.importers.model import Caller, Item
 from hive.importers.rows.change import Change
 from hive.importers.rows.history import History, Kind
 from hive.importers.rows.identities import id_kind
@@ -64,17 +64,18 @@ class SharedRecords:
                     added.append((row, record))
             change.plan.added = added
 
-    def separate(self) -> None:
+    def separate(self, client: Caller) -> None:
         """Gives an unchanged row its own memory, if another existing file has that memory too.
 
-        One that was changed in hive stays common, because a copy of the row would undo the change.
+        What was changed in hive is repeated on the copy. A memory stays common if the agent cannot
+        repeat that: it lacks the right, or would sign another organisation's text.
         """
         own = self._sources.own
         given_up: set[tuple[str, str]] = set()
         for change in self._texts:
             common = []
             for row, record in change.plan.known:
-                if row.key or _is_exported(change, row) or self._history.is_changed_in_hive(record):
+                if row.key or _is_exported(change, row):
                     continue
                 holders = [
                     id
@@ -83,9 +84,16 @@ class SharedRecords:
                     if (id, event.id) not in given_up
                 ]
                 others = (own[id].location for id in holders if id != change.source.id)
-                if change.source.id in holders and any(map(self._sources.finder.may_exist, others)):
-                    given_up.add((change.source.id, record.last.id))
-                    common.append((row, record))
+                may_exist = self._sources.finder.may_exist
+                if change.source.id not in holders or not any(map(may_exist, others)):
+                    continue
+                if self._history.is_changed_in_hive(record):
+                    current = client.call("get", id=self._history.current_id(record.last.id))
+                    if current["foreign"] or self._history.denied:
+                        continue
+                    change.copied_edits[row.item] = current
+                given_up.add((change.source.id, record.last.id))
+                common.append((row, record))
             if common:
                 change.renew(common)
 

@@ -65,3 +65,15 @@ def test_a_later_note_keeps_a_key_as_text_in_its_whole_source(space):
     assert space.load("notes/new.md")["imported"] == space.load("notes")["imported"] == 0
     space.client.forget_matching(prefix=space.name, where={"release": "1.1"})
     assert "The search finds synonyms." in space.texts()
+
+
+@pytest.mark.integration
+def test_a_note_that_is_imported_alone_is_compared_with_its_folder(space):
+    write("notes/old.md", note("release: 1.1"))
+    write("notes/new.md", note("release: 1.10\nprice: 2.50", "The search finds synonyms."))
+    space.load("notes/new.md")
+    assert [x["metadata"] for x in space.memories()] == [{"release": "1.10", "price": 2.5}] * 2
+    space.load("notes/old.md")
+    space.client.forget_matching(prefix=space.name, where={"release": {"$in": [1.1, "1.1"]}})
+    assert "The search finds synonyms." in space.texts()
+    assert "The export is slow." not in space.texts()

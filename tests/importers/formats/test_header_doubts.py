@@ -88,3 +88,19 @@ def test_two_known_names_make_a_header_of_links(space):
     assert space.objects() == ["depot", "shop"]
     write("b.csv", "Ann,type,cook\nMax,type,porter\n")
     assert space.load_links("b.csv")["written"] == 2
+
+
+@pytest.mark.parametrize(
+    ("text", "line"),
+    [
+        (f'"Full\nname",Room\n{ROOMS}', 1),
+        (f'"Full\r\nname";Room\r\n{ROOMS.replace(",", ";")}', 1),
+        (f'"Person\n",Room\n{ROOMS}', 1),
+        (f'Person,"Its\nplace"\n{ROOMS.replace("\n", ",\n")}', 1),
+        (f'Staff\n\n"Who\nit is",Room\n{ROOMS}', 3),
+        (f'"Staff\nMarch"\nPerson,Room\n{ROOMS}', 3),
+    ],
+)
+def test_a_header_may_have_a_line_break(parsed, text, line):
+    document = parsed("a.csv", text)
+    assert (document.doubt, document.header.line, len(document.items)) == (None, line, 3)

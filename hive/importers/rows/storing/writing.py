@@ -28,6 +28,8 @@ from hive.importers.rows.planning import Action, Event, Record, Row, State
 from hive.importers.rows.storing.batched_edits import EDIT_BATCH_COUNT, Edit, send_edits
 from hive.importers.rows.storing.proposals import require_no_proposal
 from hive.importers.rows.withholding.sketches import event_for
+from hive.importers.stored import item_of
+from hive.memory.deltas.attributes import ATTRIBUTES
 from hive.memory.deltas.bodies import REMOVED
 from hive.memory.deltas.metadata import parse_metadata
 
@@ -185,7 +187,21 @@ class RowWriter:
                 self.ids.update(zip((row.item for _, (row, _) in steps), written, strict=True))
                 self._report.imported += len(items)
                 ids += written
+            for change, (row, _) in steps:
+                if change.copied_edits and row.item in change.copied_edits:
+                    self._repeat_edit(self.ids[row.item], change.copied_edits[row.item])
             self._advance(len(items))
+
+    def _repeat_edit(self, id: str, current: dict[str, Any]) -> None:
+        """Changes a new memory as the one that it replaces was changed in hive."""
+        if current["supersedes"]:
+            fields = item_of(current).as_changes()
+            fields |= {x: current[x] for x in (*ATTRIBUTES, "expires_at_ms") if x in current}
+            del fields["created_at_ms"]  # `get` reports one for every memory
+            id = self._client.call("update", id=id, **fields, **self._edit_options)["id"]
+        if end_ms := current.get("invalidated_from_ms"):
+            end = format_time(end_ms)
+            self._client.call("kg_invalidate", id=id, valid_until=end, **self._edit_options)
 
     def _new_memory(self, item: Item) -> dict[str, Any]:
         """An import replaces no value that it did not write, so a key that is in use stays out."""
