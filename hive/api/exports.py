@@ -25,6 +25,7 @@ from hive.memory.proofs.bundle import (
     parse_bundle_untrusted,
     write_bundle,
 )
+from hive.node.concurrency.answer_budget import note_loaded
 from hive.node.concurrency.pacing import paced_map
 from hive.node.node import Node
 from hive.node.presentation.erased_scopes import has_content
@@ -141,6 +142,7 @@ async def export(
     if namespaces:
         read = partial(part_of, node.store, sorted(namespaces), place)
         part = await trio.to_thread.run_sync(read)
+    note_loaded(sum(len(held.delta.body) for held in (*named, *part.held)))
     checked = zip(named, await paced_map(lambda held: is_damaged(held.delta), named), strict=True)
     damaged = {held.delta.id: held.delta.header.namespace for held, is_bad in checked if is_bad}
     damaged_count = part.damaged_count + sum(name not in namespaces for name in damaged.values())

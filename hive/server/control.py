@@ -42,6 +42,7 @@ from hive.node.concurrency.turns import Patience
 from hive.node.node import Node
 from hive.node.outdated import NOT_A_REQUEST, RELEASE
 from hive.server.hangup import has_hung_up, is_readable, unless_gone
+from hive.server.large_answers import LargeAnswer
 from hive.server.pending import PendingClients
 
 STREAM_VERB: Final = "changes_stream"
@@ -159,8 +160,7 @@ class _Session:
                 with trio.CancelScope(shield=True) as scope:
                     answering.add(scope)
                     try:
-                        with Claim(self._api.node.answer_budget):
-                            await self._send(await self._answer(line))
+                        await self._respond(line)
                     finally:
                         answering.remove(scope)
                 if self._has_borrowed_slot:
@@ -178,6 +178,16 @@ class _Session:
             self._stream.socket.close()
             self._pending.discard(self)
             self._slots.release(self)
+
+    async def _respond(self, line: bytes) -> None:
+        with Claim(self._api.node.answer_budget) as claim:
+            response = await self._answer(line)
+            if not claim.size:
+                await self._send(response)
+                return
+            answer = LargeAnswer(self._api.node, claim, response)
+            del response
+            await answer.send(self._send)
 
     def _descriptor(self) -> int:
         if (descriptor := self._stream.socket.fileno()) < 0:

@@ -1,14 +1,19 @@
 """An answer counts against the node's budget until its client has read it."""
 
+import gc
 import json
 import socket
+import tracemalloc
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from http.client import HTTPResponse
 
 import pytest
 
 from hive.node.concurrency import answer_budget
-from hive.server.http import connection
+from hive.node.concurrency.byte_budget import ByteBudget
+from hive.server import large_answers
+from hive.server.http import connection, guard
 from tests.support.node.node_world import eventually
 from tests.support.node.server_world import bearer, serving
 
@@ -65,3 +70,70 @@ def test_unread_pages_delay_only_their_agents_large_reads(tmp_path, monkeypatch)
         assert len(answer_on(listed)["memories"]) == COUNT - 1
         assert len(answer_on(recalled)["hits"]) == COUNT - 1
         eventually(lambda: budget.held_bytes == 0, "every answer is sent")
+
+
+def test_an_unread_page_moves_to_disk_when_another_agent_needs_its_bytes(tmp_path, monkeypatch):
+    monkeypatch.setattr(answer_budget, "BUDGET_BYTES", 8 * 2**20)
+    monkeypatch.setattr(large_answers, "SLOW_S", 0.1)
+    monkeypatch.setattr(large_answers, "FREE_BYTES_MIN", 0)
+    monkeypatch.setattr(connection, "SEND_S", 600)
+    with serving(tmp_path) as served:
+        budget = served.living.node.answer_budget
+        other = bearer(served.token_of("docs"))
+        items = [{"text": f"Pump {n} {'-' * 60_000}", "indexed": False} for n in range(COUNT)]
+        served.operator.remember_many(items, namespace="home/docs")
+        gc.disable()
+        tracemalloc.start()
+        try:
+            with ask(served, "list", count=COUNT) as slow:
+                assert slow.recv(1, socket.MSG_PEEK)
+                page = served.http.post("/v1/list", json={"count": COUNT}, headers=other).json()
+                eventually(lambda: budget.held_bytes == 0, "the unread page takes no memory")
+                only_node = tracemalloc.Filter(True, "*/hive/api/*")
+                held = tracemalloc.take_snapshot().filter_traces([only_node]).traces
+                assert sum(trace.size for trace in held) < 2**20
+                assert answer_on(slow)["memories"] == page["memories"]
+        finally:
+            tracemalloc.stop()
+            gc.enable()
+        assert len(served.operator.list(prefix="home/docs", count=COUNT)["memories"]) == COUNT
+
+
+def test_large_requests_wait_for_their_agents_share(tmp_path, monkeypatch):
+    monkeypatch.setattr(guard, "BODIES_SHARE_BYTES", 2**19)
+    monkeypatch.setattr(guard, "BODY_S", 600)
+    reservations = []
+    reserve = ByteBudget.reserve
+
+    async def note_reservation(budget, *arguments):
+        reservations.append(budget)
+        await reserve(budget, *arguments)
+
+    monkeypatch.setattr(ByteBudget, "reserve", note_reservation)
+    items = [{"text": f"Pump {n} {'-' * 50_000}", "indexed": False} for n in range(6)]
+    arguments = {"items": items, "namespace": "home/docs"}
+    with serving(tmp_path) as served, ThreadPoolExecutor() as threads:
+
+        def post(operation, headers=None, **arguments):
+            response = served.http.post(f"/v1/{operation}", json=arguments, headers=headers)
+            return response.raise_for_status().json()
+
+        with socket.create_connection(("127.0.0.1", served.http.base_url.port)) as stalled:
+            stalled.sendall(served.head("remember_many", 2**19))
+            eventually(lambda: reservations, "an upload has begun")
+            chunks = iter([json.dumps(arguments).encode()])
+            headers = {"content-type": "application/json"}
+            waiting = [
+                threads.submit(served.http.post, "/v1/remember_many", json=arguments),
+                threads.submit(
+                    served.http.post, "/v1/remember_many", content=chunks, headers=headers
+                ),
+            ]
+            eventually(lambda: reservations[0].waiting_count, "a large request waits")
+            id = post("remember", text="Small", namespace="home/docs")["id"]
+            post("forget", ids=[id])
+            other = bearer(served.token_of("docs"))
+            assert len(post("remember_many", other, **arguments)["ids"]) == 6
+            assert not waiting[0].done()
+        assert [len(x.result().json()["ids"]) for x in waiting] == [6, 6]
+        eventually(lambda: reservations[0].held_bytes == 0, "every request has ended")

@@ -34,6 +34,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.proofs.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX
 from hive.memory.proofs.lineage import write_lineage
 from hive.memory.stored_text import TextSource, stored
+from hive.node.concurrency.answer_budget import note_loaded
 from hive.node.concurrency.pacing import paced_map
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
@@ -114,6 +115,7 @@ async def lineage(
         return [trace(reader, each) for each in groups], is_up_truncated or is_down_truncated
 
     ((start,), up, down), truncated, gap = await _read(call, walk, held, reach, timeout_s)
+    note_loaded(_size_of((*up, *down)))
     return {
         "item": _traced_item(call, start),
         "ancestors": await paced_map(partial(_traced_item, call), up),
@@ -156,8 +158,13 @@ async def dependents(
         return trace(reader, found), has_more
 
     found, truncated, gap = await _read(call, walk, held, reach, timeout_s)
+    note_loaded(_size_of(found))
     items = await paced_map(partial(_traced_item, call), found)
     return {"dependents": items, "truncated": truncated or is_truncated, **gap}
+
+
+def _size_of(found: Iterable[Traced]) -> int:
+    return sum(len(held.delta.body) for traced in found if (held := traced.relative.held))
 
 
 async def traced_items(call: Call, deltas: Sequence[Held]) -> list[LineageItem]:

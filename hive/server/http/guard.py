@@ -5,6 +5,7 @@ A route runs only once its whole body has arrived, so a broken upload writes not
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Collection, Mapping
 from contextlib import nullcontext
@@ -27,24 +28,33 @@ from hive.errors import (
     Unauthenticated,
 )
 from hive.node.concurrency.answer_budget import Claim
+from hive.node.concurrency.byte_budget import ByteBudget, Reservation
 from hive.node.concurrency.turns import Overloaded
+from hive.node.node import Node
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
-from hive.server.http.admission import Admission
+from hive.server.http.admission import WATCH_PATHS, Admission
 from hive.server.http.direct import BODY_BUFFERED, STREAM_PATH
 from hive.server.http.events import EVENT_STREAM, as_event_stream
 from hive.server.http.oauth import challenge
 from hive.server.http.problems import Rejected, problem
+from hive.server.large_answers import LargeAnswer
 
 BODY_S: Final = 10
 LINGER_S: Final = 2
 PUBLIC_BODY_BYTES_MAX: Final = 64 * 1_024
+SMALL_BODY_BYTES: Final = 256 * 1_024
+"""A larger body waits for room before it is read, and counts until its call has ended."""
+BODIES_BYTES: Final = 64 * 2**20
+BODIES_SHARE_BYTES: Final = 16 * 2**20
 BUCKET_COUNT_MAX: Final = 4_096
 FAILURE_BURST_COUNT: Final = 100
 FAILURE_REFILL_US: Final = 100_000
 FAILURE_DELAY_S: Final = 1
 """A 429 costs the node as much as a 401, so only a delay slows a client that retries in a loop."""
 
+_NEVER_WAITING: Final = ("/v1/forget", "/v1/context", *WATCH_PATHS)
+"""Forgets and hooks are urgent, and a watch would keep its bytes for long."""
 _HOST: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([\w.-]+))(?::\d{1,5})?", re.ASCII)
 _CHECKED: Final = {
     name.encode(): name for name in ("host", "origin", "authorization", "content-length", "accept")
@@ -67,6 +77,7 @@ class Guard:
         self._rate = api.node.settings.http_requests_per_s
         self._buckets = TokenBuckets[str](self._rate, 10**6 // self._rate, BUCKET_COUNT_MAX)
         self._failures = TokenBuckets[str](FAILURE_BURST_COUNT, FAILURE_REFILL_US, BUCKET_COUNT_MAX)
+        self._bodies = ByteBudget(BODIES_BYTES, BODIES_SHARE_BYTES)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await self._serve(self._app, scope, receive, send)
@@ -90,9 +101,12 @@ class Guard:
             is_exempt = "auth" not in scope or scope["path"] == "/metrics"
             with nullcontext() if is_exempt else Admission(self._api.node, account, scope):
                 self._check_rate(account)
-                await exchange.read_body(int(headers.get("content-length", 0)), limit)
-                with Claim(self._api.node.answer_budget):
-                    await app(scope, exchange.receive, exchange.send)
+                room = Reservation(self._bodies, account)
+                try:
+                    await exchange.read_body(int(headers.get("content-length", 0)), limit, room)
+                    await exchange.respond(self._api.node, app, scope)
+                finally:
+                    self._bodies.shrink(room, 0)
         except (HiveError, Rejected) as error:
             if isinstance(error, Overloaded):
                 self._api.node.driver.metrics.counts["http_calls_shed"] += 1
@@ -169,14 +183,20 @@ class _Exchange:
         self._body: bytes | None = None
         self._has_more = True
         self._has_responded = False
+        self._path: str = scope["path"]
 
-    async def read_body(self, announced: int, limit: int) -> None:
+    async def read_body(self, announced: int, limit: int, room: Reservation) -> None:
         body = bytearray()
-        with nullcontext() if self._is_buffered else trio.move_on_after(BODY_S):
-            while max(announced, len(body)) <= limit:
+        with nullcontext() if self._is_buffered else trio.move_on_after(BODY_S) as timeout:
+            while (size := max(announced, len(body))) <= limit:
                 if not self._has_more:
                     self._body = bytes(body)
                     return
+                is_large = size > SMALL_BODY_BYTES and not self._path.startswith(_NEVER_WAITING)
+                if is_large and timeout and not room.size:
+                    timeout.deadline = math.inf
+                    await self._reserve(room, announced if size == announced else limit)
+                    timeout.deadline = trio.current_time() + BODY_S
                 message = await self._next()
                 if message["type"] == "http.disconnect":
                     raise Rejected(400, TransportError("the request body is incomplete"))
@@ -184,6 +204,33 @@ class _Exchange:
             raise DeltaTooLarge(f"the request exceeds {limit} bytes", hint="send smaller batches")
         message_text = f"the request body did not arrive within {BODY_S} s"
         raise Rejected(408, TransportError(message_text, hint="send smaller batches"))
+
+    async def _reserve(self, room: Reservation, size: int) -> None:
+        """In HTTP/2, an unread body would also block the other requests of its connection."""
+        if self._is_http1:
+            await room.budget.reserve(room, size, self._connection.has_hung_up)
+        elif not room.budget.try_reserve(room, size):
+            raise Overloaded("too many large requests are in progress", is_over_share=True)
+
+    async def respond(self, node: Node, app: ASGIApp, scope: Scope) -> None:
+        """Sends a large body after the route has returned, and so has released its copies."""
+        large: LargeAnswer | None = None
+
+        async def send(message: Message) -> None:
+            nonlocal large
+            if claim.size and message.get("body") and not message.get("more_body"):
+                large = LargeAnswer(node, claim, message["body"])
+            else:
+                await self.send(message)
+
+        with Claim(node.answer_budget) as claim:
+            await app(scope, self.receive, send)
+            if large:
+                await large.send(self._send_chunk)
+                await self.send({"type": "http.response.body"})
+
+    async def _send_chunk(self, chunk: bytes) -> None:
+        await self.send({"type": "http.response.body", "body": chunk, "more_body": True})
 
     async def _next(self) -> Message:
         message = await self._receive()
