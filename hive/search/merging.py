@@ -22,11 +22,13 @@ if TYPE_CHECKING:
 ORDER_PERCENT: Final = 50
 DEPTH_FACTOR: Final = 2
 DEPTH_MIN: Final = 20
+EXACT_DEPTH_MIN: Final = 200
+"""Further candidates change the merged order. So the first 100 hits all come from the same ones."""
 
 
-def depth_for(count: int) -> int:
+def depth_for(count: int, *, is_exact: bool = False) -> int:
     """How many candidates to take from each node for a page of `count`."""
-    return max(DEPTH_MIN, DEPTH_FACTOR * count)
+    return max(EXACT_DEPTH_MIN if is_exact else DEPTH_MIN, DEPTH_FACTOR * count)
 
 
 def merge(empty: SearchIndex, lists: Sequence[Sequence[Entry]], query: Query) -> list[Candidate]:

@@ -37,14 +37,14 @@ async def recall_everywhere(
     call: Call, command: Recall, timeout_s: float
 ) -> tuple[Recalled, ReachReport]:
     text, filter, is_keyword = command.text, command.filter, command.is_keyword
-    question = WhereQuestion.of(
-        text, depth_for(command.count), filter, is_exact=command.is_exact, is_keyword=is_keyword
-    )
+    is_exact = command.is_exact
+    depth = depth_for(command.count, is_exact=is_exact)
+    question = WhereQuestion.of(text, depth, filter, is_exact=is_exact, is_keyword=is_keyword)
     gathering = Gathering(call, command.prefix, timeout_s)
     held: dict[bytes, Held] = {}
     lists: list[list[Entry]] = []
     for findings in await gathering.ask(question):
-        deltas = findings.deltas[: depth_for(command.count) + EXTRA_COUNT_MAX]
+        deltas = findings.deltas[: depth + EXTRA_COUNT_MAX]
         # A holder may not know yet that a version was displaced.
         left_out = without_displaced(filter, call.node.graph.displaced).corrections.left_out(filter)
         some = [Held(0, delta, State.LIVE) for delta in deltas if delta.id not in left_out]

@@ -199,14 +199,16 @@ class OutboxReader(MemoryReader):
     async def recall(self, rank: Rank[T], asked: Recall) -> tuple[Recalled, T]:
         """Ranks the queued memories among the stored hits, which keep their order and scores."""
         hidden, queued = await self._changes(asked.prefix, asked.filter)
-        depth = min(RANKED_COUNT_MAX, asked.count + len(hidden))
+        # Where a queued memory ranks depends on the others, so exact pages all compare the same.
+        count = RANKED_COUNT_MAX if asked.is_exact and queued else asked.count
+        depth = min(RANKED_COUNT_MAX, count + len(hidden))
         stored, more = await rank(replace(asked, count=depth))
         hidden |= self._sent(queued)
         shown = [hit for each in stored.hits if (hit := _without(each, hidden))]
-        rest = list(cut(shown, 0, asked.count))
+        rest = list(cut(shown, 0, count))
         own = {bytes(each.delta.id): each for each in queued} if asked.text.strip() else {}
         merged, candidates = list[Hit](), [*own.values(), *(each.held for each in rest)]
-        for each in await self._ranked(asked, candidates) if own else ():
+        for each in await self._ranked(replace(asked, count=count), candidates) if own else ():
             if held := own.get(each.delta_id):
                 score = max(each.score, rest[0].score) if rest else each.score
                 score = min(score, merged[-1].score) if merged else score

@@ -43,6 +43,27 @@ async def three(stack, folder):
     return nodes
 
 
+def test_exact_pages_show_each_hit_once(tmp_path):
+    parts = "pump", "valve", "boiler", "filter"
+    faults = "leaks", "is loud", "was replaced in May", "needs a new seal", "drips on the pump"
+    items = [
+        {"text": f"The {x} in hall {n} {y}"} for x in parts for y in faults for n in range(1, 5)
+    ]
+
+    async def main():
+        async with AsyncExitStack() as stack:
+            acme, bell, corp = await three(stack, tmp_path)
+            await acme.call("remember_many", namespace="commons/a", items=items[::2])
+            await bell.call("remember_many", namespace="commons/b", items=items[1::2])
+            recall = partial(corp.call, "recall", text="pump seal hall", exact=True, **FAR)
+            whole = ids(await recall(count=40))
+            paged = [id for at in range(0, 40, 10) for id in ids(await recall(count=10, offset=at))]
+            assert len(whole) == 40
+            assert sorted(paged) == sorted(whole)
+
+    run(main)
+
+
 def test_recall_merges_filters_and_stores_nothing(tmp_path):
     async def main():
         async with AsyncExitStack() as stack:

@@ -153,3 +153,25 @@ def test_queued_edits_keep_an_expiry_that_a_later_policy_forbids():
             assert (await laptop("update", id=id, tags=[tag]))["queued"]
         await reconnect(world)
         assert (await office("get", id=id))["tags"] == ["b"]
+
+
+def test_exact_pages_show_each_stored_and_queued_hit_once():
+    parts = "pump", "valve", "boiler", "filter"
+    faults = "leaks", "is loud", "was replaced in May", "needs a new seal", "drips on the pump"
+    notes = [f"The {part} in the {x} {fault}" for part in parts for fault in faults for x in "AB"]
+
+    @run
+    async def _(world, laptop, office):
+        await laptop("remember_many", items=[{"text": x} for x in notes if notes.index(x) % 3])
+        await disconnect(world)
+        for text in notes[::3]:
+            assert (await laptop("remember", text=text))["queued"]
+
+        async def ids(**arguments):
+            found = await laptop("recall", text="pump seal", exact=True, **arguments)
+            return [hit["id"] for hit in found["hits"]]
+
+        whole = await ids(count=60)
+        assert len(whole) > 15
+        paged = [id for at in range(0, len(whole), 3) for id in await ids(count=3, offset=at)]
+        assert paged == whole
