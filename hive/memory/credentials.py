@@ -65,7 +65,7 @@ _TOKENS_AT_WORD_START: Final = (
     ("a GitHub token", rb"gh[pousr]_([A-Za-z0-9]{36})"),
     ("a Groq key", rb"gsk_([A-Za-z0-9]{52})"),
     ("a Hugging Face token", rb"hf_([A-Za-z]{34})(?![A-Za-z])|api_org_([A-Za-z]{34})"),
-    ("a Stripe key", rb"sk_(?:live|prod)_([A-Za-z0-9]{24})|rk_(?:live|prod)_([A-Za-z0-9]{24})"),
+    ("a Stripe key", rb"sk_(?:live|prod)_[A-Za-z0-9]{24}|rk_(?:live|prod)_[A-Za-z0-9]{24}"),
     ("an npm token", rb"npm_(?![0-9a-f]{40})([A-Za-z0-9]{36})"),  # not a cache key's hash
     ("a Grafana token", rb"gl(?:c|sa)_([A-Za-z0-9+/]{32})"),
     ("a Databricks token", rb"dapi[0-9a-f]{32}"),
@@ -94,7 +94,7 @@ _WORD_START: Final = rb"(?:%b)\Z" % b"|".join(_BOUNDARIES)
 _BOUNDARY_BYTES_MAX: Final = 24
 
 _LABEL: Final = (
-    rb"(?i)token|secret|credential|bearer|authorization|(?:access|api).?key|vault"
+    rb"(?i)token|secret|credential|bearer|authorization|(?:access|api).?key|key.?id|vault"
     rb"|(?<![a-z])(?:aws|amz)|(?<![\w+/])[a-z0-9+/]{40}(?![\w+/])"
 )
 """What stands beside a token in a real file. The 40 characters are the secret of an AWS key."""
