@@ -58,7 +58,7 @@ def test_a_sync_corrects_a_header_and_links_and_keeps_what_was_changed_in_hive(s
     site.run("import rooms.csv --sync")
     rows = [f"Who\nit is: {row}" for row in ("Ida Lang\nWhere: Attic", "Udo Kern\nWhere: Yard")]
     assert site.texts() == ["Tom has left", *rows]
-    assert [site.run("kg import links.csv")["written"] for _ in range(2)] == [1, 0]
+    assert [site.run("kg import links.csv --sync")["written"] for _ in range(2)] == [1, 0]
     links = site.run("kg query depot --direction in")["links"]
     assert [(x["subject"], x["valid_from"][:16]) for x in links] == [("Max", "2026-05-17T10:30")]
 

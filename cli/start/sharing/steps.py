@@ -66,7 +66,8 @@ class Sharing:
         elif status["is_shared"] and status["private_count"]:
             lines.append(
                 f"Private memories of this project: {status['private_count']:,}. "
-                f"`hive mcp share --namespace {namespace}` offers to share them."
+                f"`hive mcp share --namespace {namespace}` offers to share them. "
+                f"To share an imported file, run `hive import PATH --namespace {namespace}`."
             )
         if self.is_dry_run and (status["is_shared"] or status["invited"]):
             lines.append(_claims_line(namespace))

@@ -26,6 +26,8 @@ from hive.importers.values import is_missing
 _VALUE: Final = re.compile(r"[-+$€£]?\d[\d\W]*(?:T[\d\W]+Z?|[^\W\d]{1,2})?")
 """A number, an amount, a date or a time."""
 _DIGITS: Final = re.compile(r"^[-+]?|[\d.,]+")
+_PART: Final = re.compile(r"(?:^-)?[\d.,]*\d")
+_UNKNOWN: Final = "?"
 
 
 def doubt_about(header: Row, below: Sequence[Row]) -> ConfigError | None:
@@ -43,9 +45,10 @@ def doubt_about(header: Row, below: Sequence[Row]) -> ConfigError | None:
 def _has_types_of(row: Row, below: Sequence[Row]) -> bool:
     """Whether it has values where the rows below have them, and text where they have text."""
     types = [
-        (_type_of(name), Counter(map(_type_of, cells)).most_common(1)[0][0])
+        (_type_of(name), Counter(map(_type_of, known)).most_common(1)[0][0])
         for name, cells in headers.columns_of(row, below)
-        if not is_missing(name)
+        if not is_missing(name) and name != _UNKNOWN
+        if (known := [cell for cell in cells if cell != _UNKNOWN])
     ]
     if not any(own for own, _ in types) or any(own != usual for own, usual in types):
         return False
@@ -61,22 +64,43 @@ def _type_of(cell: str) -> str:
 
 
 def _counts_up(row: Row) -> bool:
-    """As in `size,10,20,50`, but not in `1,Ann,34`."""
-    numbers = {at: found[0] for at, cell in enumerate(row.cells) if (found := readings(cell))}
-    steps = pairwise(numbers.items())
-    return len(numbers) > 1 and all(b == a + 1 and low < high for (a, low), (b, high) in steps)
+    """As in `size,10,20,50` or `fund,25%,50%`, but not in `1,Ann,34`. Years may also count down.
+
+    Half of all pairs rise. So two numbers must be consecutive, or end a row that begins with names.
+    """
+    columns = [at for at, cell in enumerate(row.cells) if _type_of(cell)]
+    cells = row.cells[columns[0] : columns[-1] + 1]
+    values = [[_number_in(part) for part in _PART.findall(cell)] for cell in cells]
+    if len(cells) < 2 or len({_type_of(cell).replace("year", "0") for cell in cells}) > 1:
+        return False
+    steps = {high[-1] - low[-1] for low, high in pairwise(values)}
+    if steps == {-1}:
+        return all(map(headers.YEAR.fullmatch, cells))
+    is_tail = columns[0] > 0 and columns[-1] == len(row.cells) - 1
+    is_clear = len(cells) > 2 or (len(values[0]) == 1 and (is_tail or steps == {1}))
+    return is_clear and all(low < high for low, high in pairwise(values))
+
+
+def _number_in(part: str) -> float:
+    """Zero if it has no notation of a number."""
+    return next(iter(readings(part) or readings(part.lstrip("0"))), 0)
 
 
 def _header_after_gap(rows: Sequence[Row]) -> Row | None:
     """The row below the first blank line, if it looks like a header too."""
+    first = rows[0]
     for at, (upper, lower) in enumerate(pairwise(rows[: headers.TITLE_COUNT_MAX]), 1):
-        if headers.has_gap(upper, lower):
-            below = rows[at + 1 :]
-            is_full = len(lower.cells) >= len(rows[0].cells)
-            if not (below and is_full) or any(map(is_missing, lower.cells)):
-                return None
-            own, rival = (headers.word_score(row, below) for row in (rows[0], lower))
-            score = headers.name_score(lower, below) * (lower.cells != rows[0].cells)
-            # Directly below the first row, it suffices to have words above numbers.
-            return lower if score and (score >= own if at == 1 else rival > own) else None
+        if not headers.has_gap(upper, lower):
+            continue
+        below = rows[at + 1 :]
+        is_full = len(lower.cells) >= len(first.cells) and not any(map(is_missing, lower.cells))
+        score = headers.name_score(lower, below)
+        if not (below and is_full and score) or lower.cells == first.cells:
+            return None
+        own, rival = (headers.word_score(row, below) for row in (first, lower))
+        # Below a single remark, any sign suffices, except a phrase such as `Part number`.
+        is_remark = at == 1 and 2 * headers.common_count(first) <= len(first.cells)
+        phrases = lower._replace(cells=[cell for cell in lower.cells if " " in cell])
+        is_rival = is_remark and score - headers.common_count(phrases) >= own
+        return lower if is_rival or rival > own else None
     return None

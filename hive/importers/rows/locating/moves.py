@@ -6,8 +6,8 @@ Two facts show that a new folder continues a missing one:
                 If the history has no origin, the clone has most of the old files, unchanged
     a rename    a file is the same one on disk (`renames.file_id`)
 
-A folder with the old one's name and most of its files, perhaps edited, only resembles it. It may be
-a copy, or another site's handbook, so the user decides.
+A folder only resembles it if it has all the old entries, or the old name and most of the files,
+perhaps edited. It may be a copy, or another site's handbook, so the user decides.
 
 All the old folder's sources then move, including those whose file was edited or deleted.
 """
@@ -145,7 +145,10 @@ class MoveFinder:
             needed = counts[folder] // 2 + 1
             if new_origin and len(pairs) > 1 and self._are_versions(pairs, needed, False):
                 yield folder, root, True
-            elif _name(folder) == _name(root) and self._are_versions(pairs, needed, True):
+            elif _name(folder) == _name(root):
+                if self._are_versions(pairs, needed, True):
+                    yield folder, root, False
+            elif self._scope.real_folder and self._are_versions(pairs, counts[folder], False):
                 yield folder, root, False
 
     def _are_versions(

@@ -10,6 +10,7 @@ from hive.importers.hashed_paths import PathFinder, suffixes_of
 from hive.importers.model import Document, real_path, typed_path
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import digest_of
+from hive.importers.rows.locating.renames import file_id
 from hive.importers.rows.planning import Row, State
 from hive.importers.scope import Scope
 from hive.importers.target import Target
@@ -111,12 +112,12 @@ class Sources:
 
         Files from one template are similar too. So without ids, a file may have changed its name
         or its content, but not both. A missing file outside the imported folder is another source,
-        which a guess must not end. So only a file that has all its rows may continue it.
+        which a guess must not end. So only a file that has all its rows may continue it, unless
+        its folder is gone too: `moves` has decided about that.
         """
         path = hash_path(real_path(document.path))
         names = names_of(document)
         contents = {row.content for row in rows}
-        may_be_moved = self._scope.is_moved is not False
         for source in sorted(similar, key=lambda source: not _has_file_name(source, path)):
             if source.id in self._continued:
                 continue
@@ -133,7 +134,10 @@ class Sources:
             keeps_name = any(record.last.name in names for record in records)
             if is_on_standby:
                 is_same = has_most and keeps_name
-            elif not (self._has_left_scope(source) or (may_be_moved and had <= contents)):
+            elif not (
+                self._has_left_scope(source)
+                or (had <= contents and self._may_have_moved_alone(source, document))
+            ):
                 is_same = False
             elif source.kind.has_links:  # independent files often state the same links
                 is_same = had <= contents or (has_most and _has_file_name(source, path))
@@ -142,6 +146,13 @@ class Sources:
                 is_same = had <= contents <= had | erased or (has_most and may_differ)
             if is_same:
                 yield self.own.get(source.id, source)
+
+    def _may_have_moved_alone(self, source: Source, document: Document) -> bool:
+        if self._scope.is_moved is False:
+            return False
+        has_folder = self.finder.may_exist(self.own[source.id].location.rpartition("/")[0])
+        is_same_file = self._history.file_ids.get(source.id) == file_id(document.path)
+        return has_folder or is_same_file or not self._scope.real_folder
 
     def is_left(self, source: Source) -> bool:
         """Whether its file is missing, and no file of this import continues it."""

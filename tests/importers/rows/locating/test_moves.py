@@ -232,3 +232,18 @@ def test_a_clone_continues_the_checkout_of_another_machine_only_after_a_restore(
     system, _, *rest = os.uname()
     monkeypatch.setattr(os, "uname", lambda: os.uname_result((system, "new-laptop", *rest)))
     assert laptop.ask("import", "two")["updated"] == is_restored
+
+
+@pytest.mark.parametrize(("answer", "is_kept"), [("--moved", False), ("--not-moved", True)])
+def test_a_file_with_all_entries_of_a_missing_folders_needs_an_answer(space, answer, is_kept):
+    rules = "The gate closes at nine every evening.\n\nVisitors sign in at the front desk.\n"
+    write("linz/rules.md", rules)
+    space.load("linz")
+    write("graz/rules.md", f"{rules}\nGraz has a canteen.\n")
+    shutil.rmtree("linz")
+    assert "--not-moved" in space.fail("import", "graz", "--yes")
+    assert len(space.texts()) == 2
+    space.load("graz", None, answer)
+    write("graz/rules.md", f"{rules.replace('nine', 'ten')}\nGraz has a canteen.\n")
+    space.load("graz")
+    assert ("The gate closes at nine every evening." in space.texts()) == is_kept
