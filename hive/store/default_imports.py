@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Container, Iterator
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -44,6 +44,10 @@ class DefaultImport(NamedTuple):
     """The hashed file name of each batch that was interrupted, so that its ids are unknown."""
     is_recorded: bool
     """False if only the list of projects shows how it was imported."""
+    unfinished_ms: list[int]
+    """When each of those batches began."""
+    listed_ids: Container[str]
+    """The ids that any source of the project has, in hexadecimal. No such batch wrote them."""
 
 
 def default_imports(log: ImportLog, namespaces: Collection[str]) -> dict[str, DefaultImport]:
@@ -85,8 +89,8 @@ class _History:
         self._recorded: dict[str, bool] = {}
         self._beginnings: dict[str, tuple[int, bool]] = {}
         """By source: when it began, and whether its namespace was listed by then."""
-        self._batches: dict[str, tuple[str, str, list[bool]]] = {}
-        """By batch: its source, its hashed file name, and which of its events store a row."""
+        self._batches: dict[str, tuple[str, str, int, list[bool]]] = {}
+        """By batch: its source, hashed file name and time, and which of its events store a row."""
         self._ids: dict[str, list[tuple[int, str]]] = {}
         """By batch, each id with the position of its event."""
 
@@ -101,21 +105,22 @@ class _History:
         elif kind == EVENTS:
             source, names, events = values
             stores = [str(event).startswith(_STORING_ACTIONS) for event in events]
-            self._batches[entry.id] = str(source), "".join(names[-1:]), stores
+            self._batches[entry.id] = str(source), "".join(names[-1:]), entry.clock, stores
         elif kind == IDS:
             found = ((at, id) for at, id in enumerate(values[1]) if is_id(id))
             self._ids.setdefault(values[0], []).extend(found)
 
     def default_imports(self) -> dict[str, DefaultImport]:
+        holders: dict[str, set[str]] = defaultdict(set)
         found = {
-            source: DefaultImport([], [], set(), source in self._recorded)
+            source: DefaultImport([], [], set(), source in self._recorded, [], holders)
             for source, (_, is_listed) in self._beginnings.items()
             if self._recorded.get(source, is_listed)
         }
-        holders: dict[str, set[str]] = defaultdict(set)
-        for batch, (source, name, stores) in self._batches.items():
+        for batch, (source, name, began_ms, stores) in self._batches.items():
             if source in found and batch not in self._ids:
                 found[source].unfinished_names.add(name)
+                found[source].unfinished_ms.append(began_ms)
             for at, id in self._ids.get(batch, ()):
                 if any(stores[at : at + 1]):
                     holders[id].add(source)

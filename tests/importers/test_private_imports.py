@@ -9,6 +9,7 @@ from click.testing import CliRunner
 from cli.main import main
 from hive import connect
 from hive.importers.rows.history import History
+from hive.node.projects.repositories import repository_of
 from tests.compatibility.release import Federation
 from tests.support.importers.spaces import run, write
 
@@ -111,7 +112,10 @@ def test_sharing_a_file_shares_only_that_file_and_nothing_that_was_deleted_from_
     assert [version["text"] for version in versions] == ["Max earns enough"]
 
 
-def test_an_interrupted_import_stays_private(project, monkeypatch):
+@pytest.mark.parametrize("source", ["", "payroll"])
+def test_an_interrupted_import_stays_private(project, monkeypatch, source):
+    write("salaries.csv", f"id,text,source\n1,Dora earns 61000,{source}\n2,Max earns 1,{source}\n")
+
     def finish(*_):
         raise KeyboardInterrupt
 
@@ -119,8 +123,19 @@ def test_an_interrupted_import_stays_private(project, monkeypatch):
         patch.setattr(History, "finish", finish)
         CliRunner().invoke(main, ["import", "salaries.csv", "--home", str(project.space.home)])
     assert len(list(project.space.client.memories(prefix=project.private))) == 2
-    assert "salaries.csv" in project.share()
-    assert project.shared_texts() == []
+    write("release.md", "Release on Fridays.")
+    project.type("import", "release.md", "-n", project.private)
+    project.space.client.remember("Use tabs.", namespace=project.private)
+    assert (source or "salaries.csv") in project.share()
+    assert project.shared_texts() == ["Release on Fridays.", "Use tabs."]
+
+
+def test_the_preview_of_an_invite_names_the_offered_namespace_in_its_hint(project):
+    project.type("import", "salaries.csv")
+    repository = repository_of(str(Path.cwd())).as_argument()
+    arguments = {"repository": repository, "dry_run": True, "joining": "home/offered.1"}
+    warnings = project.space.client.call("project_bind", **arguments)["warnings"]
+    assert "`hive import PATH --namespace home/offered.1`" in " ".join(warnings)
 
 
 def test_an_export_that_returns_to_the_project_is_shared_with_it(project):

@@ -297,7 +297,7 @@ async def project_bind(
             came_from_there=[
                 name for org, name in org_names(node).items() if moves.get(org) == previous
             ],
-            preview=await preview_of(call, layout, with_present=False),
+            preview=await preview_of(call, layout, with_present=False, joining=joining),
         )
     await _grant_to_agents(call, before.personal, namespace)
     status = await _relocate(call, entry)

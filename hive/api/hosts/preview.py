@@ -36,9 +36,12 @@ class Preview(TypedDict):
 
 
 async def preview_of(
-    call: Call, layout: Layout, *, with_present: bool, invitee: bytes = b""
+    call: Call, layout: Layout, *, with_present: bool, invitee: bytes = b"", joining: str = ""
 ) -> Preview:
-    """`with_present` is for an invite, which also gives away what the namespace has."""
+    """`with_present` is for an invite, which also gives away what the namespace has.
+
+    `joining` is the namespace in another federation for which the layout's home stands in.
+    """
     node = call.node
     plan = await node.relocator.plan(layout, invitee=invitee)
     contents = await paced_map(lambda held: views.content_in(held.delta), plan.entries)
@@ -53,7 +56,7 @@ async def preview_of(
             "they are: see `hive policy show`."
         )
     name_credentials(call, plan)
-    _name_private_files(call, plan, layout.home)
+    _name_private_files(call, plan, joining or layout.home)
     return Preview(
         present=dict(Counter(held.delta.header.namespace for held in present)),
         relocated=dict(Counter(held.delta.header.namespace for held in memories)),

@@ -41,7 +41,7 @@ class Claim(Reservation):
     """The bytes of one answer. A server enters it around a request, including the sending."""
 
     def __init__(self, budget: AnswerBudget) -> None:
-        super().__init__(budget)
+        super().__init__(budget, None)  # `AnswerBudget.run` sets the agent
         self.task = trio.lowlevel.current_task()
         self.loaded_size: int | None = None
         """The most that the running read has loaded; None unless a limited read runs."""

@@ -21,7 +21,7 @@ HANG_UP_S: Final = 1.0
 class Reservation:
     """The bytes of one call."""
 
-    def __init__(self, budget: ByteBudget, agent: Hashable = None) -> None:
+    def __init__(self, budget: ByteBudget, agent: Hashable) -> None:
         self.budget = budget
         self.agent = agent
         self.size = 0

@@ -57,6 +57,10 @@ class Copies(NamedTuple):
         return self.deltas[heads[-1].id] if heads else None
 
     @property
+    def first_header(self) -> Header:
+        return min((held.delta.header for held in self.deltas.values()), key=lambda one: one.hlc)
+
+    @property
     def is_spread(self) -> bool:
         return len(self.memory.lives) > 1
 

@@ -43,6 +43,9 @@ OTHER_PROJECTS: Final = "entries that may be personal or of another project"
 CREDENTIALS: Final = "entries with a credential"
 MARKED_PRIVATE: Final = "imported memories that are marked private"
 IMPORTED_BY_DEFAULT: Final = "memories from files that were imported without a namespace"
+IMPORTED_ELSEWHERE: Final = (
+    "memories that another of your machines may have imported; run this command there too"
+)
 LINKS: Final = "links and entities"
 _SUFFIX: Final = re.compile(r"\.(\d+|private)$")
 
@@ -127,9 +130,11 @@ async def plan_relocation(
             reason = why_it_stays(node, layout, current)
             if not reason and not _is_the_projects(layout, copies):
                 reason = OTHER_PROJECTS
-            if not reason and private and private.includes(copies, _file_name(held)):
+            if not reason and private and private.may_include(copies, _file_name(held)):
                 reason = IMPORTED_BY_DEFAULT
                 plan.private_files.setdefault(_file_name(current), current)
+            if not reason and _file_name(held) and _is_private_elsewhere(finder, layout, copies):
+                reason = IMPORTED_ELSEWHERE
             if reason == CREDENTIALS:
                 plan.with_credentials.append(current)
             if reason:
@@ -138,6 +143,14 @@ async def plan_relocation(
                 plan.entries.append(current)
                 arriving.update(copies.deltas)
     return plan
+
+
+def _is_private_elsewhere(finder: CopyFinder, layout: Layout, copies: Copies) -> bool:
+    """Whether only another node's import history can tell if a private memory may be shared."""
+    if layout.is_private or finder.is_local(copies.first_header):
+        return False
+    shared = layout.home, *layout.closed
+    return not any(layout.root_of(name) in shared for name in copies.memory.lives)
 
 
 def _file_name(held: Held) -> str:
@@ -176,7 +189,7 @@ def is_by_person(node: Finding, finder: CopyFinder, header: Header) -> bool:
 
 def _is_the_projects(layout: Layout, copies: Copies) -> bool:
     """Whether a memory is this project's. A stop also copies those of unknown project."""
-    header = min((held.delta.header for held in copies.deltas.values()), key=lambda one: one.hlc)
+    header = copies.first_header
     root = layout.root_of(header.namespace)
     if root == layout.home or (root in layout.closed and layout.is_private):
         return True

@@ -206,6 +206,9 @@ class MemorySteps:
             self._session.expect("P8", step.node, "a withheld subject was erased", is_erased, True)
         else:
             imported.append(self._new_memory(step, host))
+            deployment = self._session.deployment
+            is_writer = step.node in deployment.writers
+            imported[-1].unknown_to = deployment.issuers if is_writer else deployment.writers
             self._record(step, imported[-1])
             self._imported_since_backup[step.node].append(imported[-1])
         return True

@@ -45,6 +45,8 @@ class Memory:
     """It was forgotten after an exit, so the former partners keep their copies."""
     updated_in: dict[str, str] = field(default_factory=dict)
     """The namespace in which each update was made."""
+    unknown_to: tuple[str, ...] = ()
+    """If it was imported: the machines that lack its import history, and so need not share it."""
 
     def may_be_gone(self, now_ms: int) -> bool:
         return self.may_be_forgotten or 0 < self.expires_at_ms <= now_ms + EXPIRY_MARGIN_MS
@@ -251,7 +253,8 @@ class SharingModel:
         self.consent(replica, project, namespace, held)
         for memory in self.memories_of(replica.person, project):
             memory.published.pop(namespace, None)
-            if replica.is_up_to_date(memory):
+            lacks_history = any(self.replicas.get(node) is replica for node in memory.unknown_to)
+            if replica.is_up_to_date(memory) and not lacks_history:
                 memory.published[namespace] = memory.values[-1]
 
     def replicate(self) -> None:

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any
 
 from hive.memory.namespaces import COMMONS
+from hive.node.projects.planning import IMPORTED_ELSEWHERE
 
 from ..script import FOUNDER, MEMBERS_SECOND, Step
 from ..session import Session
@@ -114,6 +115,7 @@ class ProjectSteps:
                 return await self._consent(host, operation, **arguments)
             moving = [row for row in own if row["namespace"] not in (namespace, replica.person)]
             announced = sum(plan["preview"]["relocated"].values())
+            announced += plan["preview"]["staying"].get(IMPORTED_ELSEWHERE, 0)
             self._session.expect("P15", host.node, "memories in a preview", announced, len(moving))
         self._model.share(replica, host.project, namespace, self._machines.texts_at(host.node))
         return namespace

@@ -11,6 +11,7 @@ from hive.memory.sharing import Sharing
 from hive.node import config
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.projects.decision_markers import Change, DecisionMarkers
+from hive.node.projects.planning import IMPORTED_ELSEWHERE
 from simulations.nodes import operators
 from tests.api.hosts.test_team_server import remote_team
 from tests.support.hosts.team import Clone
@@ -169,3 +170,22 @@ def test_starts_and_stops_reach_it_through_the_server_and_others_cannot_fake_the
         assert await bob.namespace() == shared
 
     in_world(scenario, names=("acme-1",), is_governed=False)
+
+
+def test_it_does_not_share_what_the_first_may_have_imported(team):
+    @team
+    async def scenario(world, ann, bob):
+        await bob.store("Use tabs")
+        await bob.store("Dora earns 61000", source="salaries.csv:2")
+        await operators.enrol_node(world.machines[bob.node], world.add("bell-2"))
+        desk = Clone(world, "bell-2")
+        await desk.gets("Dora earns 61000")
+
+        planned = await desk.call("project_bind", namespace="commons/hr", dry_run=True)
+        assert planned["preview"]["staying"] == {IMPORTED_ELSEWHERE: 1}
+        await desk.call("project_bind", namespace="commons/hr")
+        await world.advance(65)
+        assert await desk.texts("commons/hr") == ["Use tabs"]
+        await bob.call("project_bind", namespace="commons/hr")
+        await world.advance(12)
+        assert await bob.texts("commons/hr") == ["Dora earns 61000", "Use tabs"]

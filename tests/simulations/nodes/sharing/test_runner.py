@@ -115,6 +115,12 @@ def test_a_defect_in_sharing_fails_the_check(monkeypatch, check):
 
 FOUND = {
     "both people withdraw what they shared": WITHDRAWN,
+    "a writer and the first machine each share their own imports": """
+        acme-1 host-import project=shop about=Mara
+        acme-2 host-import project=shop about=Mara
+        acme-1 settle
+        acme-2 project-publish project=shop
+        acme-1 project-publish project=shop""",
     "a partner's disputed memory is shared in a new namespace": f"""{SHARED}
         acme-1 host-dispute of=1
         acme-1 project-undo project=shop
