@@ -78,6 +78,8 @@ class FileKeyring:
     def __init__(self, directory: Path, passphrase: Passphrase, entropy: Entropy) -> None:
         self._directory = directory
         self._entropy = entropy
+        self._decrypted: dict[str, tuple[bytes, KeySeries]] = {}
+        """By name, the bytes of the key file that was read last, and its keys."""
         self.custody_class = passphrase.custody_class
         require_keyring(directory)
         require_private(directory, directory.stat())
@@ -340,12 +342,22 @@ class FileKeyring:
     def _write(self, entry: KeySeries) -> None:
         content = self._lock.seal(pack([entry]), self._entropy(NONCE_BYTES))
         write_private(self._path(entry.name), content)
+        self._decrypted.pop(entry.name, None)  # a rotation leaves no former key in memory
 
     def _read(self, name: str) -> KeySeries:
+        """Reads the file each time, but decrypts it only if its bytes have changed."""
         path = self._path(name)
+        known = self._decrypted.pop(name, None)
         if not path.exists():
             raise missing(name, self.names())
-        sealed = parse_file(path, read_private(path))
+        content = read_private(path)
+        if known is None or known[0] != content:
+            known = content, self._decrypt(name, path, content)
+        self._decrypted[name] = known
+        return known[1]
+
+    def _decrypt(self, name: str, path: Path, content: bytes) -> KeySeries:
+        sealed = parse_file(path, content)
         if not self._lock.fits(sealed):
             raise CorruptKeyFile(f"{path} belongs to another keyring", hint=recovery_hint(path))
         keys = self._lock.open(path, sealed)

@@ -15,7 +15,7 @@ from hive.custody.passphrase import (
     from_unlock_file,
     make_unlock_file,
 )
-from hive.custody.signer import CorruptKeyFile, ExposedKeys, KeyExists, WrongPassphrase
+from hive.custody.signer import CorruptKeyFile, ExposedKeys, KeyExists, MissingKey, WrongPassphrase
 from hive.errors import ConfigError, StateError, StoreError
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE
@@ -25,6 +25,20 @@ from tests.custody.helpers import LATER, NEXT, SEED, reopened
 
 def test_keys_are_there_after_a_restart(ring: FileKeyring, directory: Path) -> None:
     assert reopened(directory).signer("node").public == Ed25519Key(SEED).public
+
+
+def test_an_open_keyring_sees_every_change_of_a_key_file(ring, directory):
+    assert ring.signer("node").public == Ed25519Key(SEED).public
+    other = reopened(directory)
+    other.stage("node", LATER)
+    other.promote("node")
+    assert ring.signer("node").public == Ed25519Key(NEXT).public
+    (directory / "node.key").chmod(0o644)
+    with pytest.raises(ExposedKeys):
+        ring.signer("node")
+    (directory / "node.key").unlink()
+    with pytest.raises(MissingKey):
+        ring.signer("node")
 
 
 def test_no_secret_is_on_disk_in_the_clear(ring: FileKeyring, directory: Path) -> None:
