@@ -34,10 +34,12 @@ def test_forget_by_text_says_what_it_left_and_subject_erase_removes_it(laptop, t
         hive.call("link", subject=NAME, relation="works_at", object="Lyon")
         other = hive.remember("Joanna Schmidt is someone else", namespace="home/other")["id"]
         hive.call("agent_issue", name="clerk", capabilities=[OTHER_ONLY])
-        seen = hive.call("forget_matching", contains=NAME, agent="clerk", prefix="home/other")
+        seen = hive.call(
+            "forget_matching", contains=NAME, agent="clerk", author="clerk", prefix="home/other"
+        )
         assert [each["id"] for each in seen["left"]] == [other]
     with connect(laptop.home, agent="clerk") as hive:
-        seen = hive.call("forget_matching", contains=NAME, dry_run=True)
+        seen = hive.call("forget_matching", contains=NAME, author="clerk", dry_run=True)
         assert [each["id"] for each in seen["left"]] == [other], "only what the agent may read"
     said = laptop.type("forget", "--contains", f"{NAME} ordered", "--yes").stderr
     assert "leaves the text" not in said
