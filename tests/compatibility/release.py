@@ -122,15 +122,16 @@ def promised(name):
 
 
 @cache
-def _decompressed(commit, archive):
-    return lzma.decompress((FIXTURES / commit / f"{archive}.tar.xz").read_bytes())
+def _opened_archive(commit, archive):
+    """It stays open, because reading its headers takes longer than extracting its files."""
+    content = lzma.decompress((FIXTURES / commit / f"{archive}.tar.xz").read_bytes())
+    return tarfile.TarFile(fileobj=io.BytesIO(content))
 
 
 def unpack(commit, archive, folder):
     """Unpacks files that `make_fixtures.py` had a release make."""
-    with tarfile.open(fileobj=io.BytesIO(_decompressed(commit, archive))) as files:
-        files.extraction_filter = lambda member, path: member  # keyrings need their modes
-        files.extractall(folder)
+    files = _opened_archive(commit, archive)
+    files.extractall(folder, filter="fully_trusted")  # keyrings need their modes
     for git in Path(folder).rglob(".git"):  # some have only the files that the release read
         for name in ("objects", "refs"):
             (git / name).mkdir(exist_ok=True)

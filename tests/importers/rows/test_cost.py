@@ -100,7 +100,8 @@ def test_listing_an_agents_links_passes_over_no_others(in_world):
             await world.node("acme-1").graph.catch_up()
             with counter.counting() as work:
                 assert len((await call("import_links", **place))["links"]) == 1
-            steps.append(sum(units for code, units in work.items() if code.co_name == "select"))
+            selects = [function for function in work if function.name.endswith(".select")]
+            steps.append(sum(work[function] for function in selects))
         assert 0 < steps[1] < 2 * steps[0]
 
     with WorkCounter().installed() as counter:

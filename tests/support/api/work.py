@@ -8,6 +8,7 @@ import sqlite3
 import sys
 from collections import Counter
 from contextlib import contextmanager
+from typing import NamedTuple
 from unittest.mock import patch
 
 import trio
@@ -16,6 +17,43 @@ STEPS_PER_UNIT = 4
 """SQLite takes at least about this many steps for a row."""
 UNCOUNTED_PACKAGES = ("trio", "simulations", "tests.support", "hive.transport")
 """Their work depends on which timers happen to be due."""
+
+
+class Function(NamedTuple):
+    name: str
+    file: str
+    line: int
+
+
+class _Account:
+    """The work of one code object."""
+
+    def __init__(self, code):
+        self.code = code
+        self.units = 0
+
+    def count_line(self, frame, event, argument):
+        self.units += 1
+        return self.count_line
+
+
+class _Tally:
+    """Finds accounts by `id`, because hashing a code object reads all of its bytecode."""
+
+    def __init__(self):
+        self._accounts = {}
+
+    def of(self, code):
+        if id(code) not in self._accounts:
+            self._accounts[id(code)] = _Account(code)
+        return self._accounts[id(code)]
+
+    def by_function(self):
+        work = Counter()
+        for account in self._accounts.values():
+            code = account.code
+            work[Function(code.co_qualname, code.co_filename, code.co_firstlineno)] += account.units
+        return +work
 
 
 class WorkCounter:
@@ -49,25 +87,24 @@ class WorkCounter:
 
     @contextmanager
     def counting(self):
-        """Yields a `Counter` of the block's work by code object."""
-        self._work = work = Counter()
+        """Yields a `Counter` that has the block's work by `Function` once the block has ended."""
+        work = Counter()
+        self._work = _Tally()
         try:
             with self._tracing():
                 yield work
         finally:
+            work.update(self._work.by_function())
             self._work = None
 
     @contextmanager
     def _tracing(self):
-        work, previous = self._work, sys.gettrace()
-
-        def count_line(frame, event, argument):
-            work[frame.f_code] += 1
-            return count_line
+        work = self._work
+        previous = sys.gettrace()
 
         def enter(frame, event, argument):
             is_counted = not frame.f_globals.get("__name__", "").startswith(UNCOUNTED_PACKAGES)
-            return count_line if is_counted else None
+            return work.of(frame.f_code).count_line if is_counted else None
 
         if work is not None:
             sys.settrace(enter)
@@ -78,12 +115,12 @@ class WorkCounter:
 
     def _count_steps(self):
         if self._work is not None:
-            self._work[sys._getframe(1).f_code] += 1
+            self._work.of(sys._getframe(1).f_code).units += 1
 
 
 def describe(work, count=3):
     """Names the functions that did the most of some work."""
     return ", ".join(
-        f"{code.co_qualname} in {code.co_filename.rpartition('/')[2]} ({units:,})"
-        for code, units in work.most_common(count)
+        f"{function.name} in {function.file.rpartition('/')[2]} ({units:,})"
+        for function, units in work.most_common(count)
     )
