@@ -107,8 +107,8 @@ def read(document: Document, lines: list[str]) -> FrontMatter:
         matter = yaml.load(source, yaml.BaseLoader) if is_legacy else yaml.load(masked, _Loader)
     except _YAML_ERRORS as error:
         mark = getattr(error, "problem_mark", None)
-        line = f" in line {start + mark.line + 1}" if mark else ""
-        return unusable(f"it is invalid YAML{line} ({getattr(error, 'problem', None) or error})")
+        place = f" in line {start + mark.line + 1}" if mark else ""
+        return unusable(f"it is invalid YAML{place} ({getattr(error, 'problem', None) or error})")
     if not isinstance(matter, dict):
         return absent
     parts = (part for value in matter.values() for part in _as_list(value))

@@ -20,6 +20,7 @@ from hive.memory.sharing import Role
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.erasure.withdrawals import forget_reasons
+from hive.node.home import Home
 from hive.node.identity.agents import Agents
 from hive.node.outbox.reader import OutboxReader, Queueing
 from hive.node.presentation import views
@@ -35,6 +36,7 @@ class Finding(Queueing, Binding, Protocol):
     """The parts of a node that finding copies needs."""
 
     agents: Agents
+    home: Home
     settings: NodeConfig
 
 
