@@ -338,6 +338,7 @@ class ImportErasedOptions(Place, arguments.ReadOptions, total=False):
     entries: Sequence[ImportEntry]
     versions: Sequence[str]
     project_terms: bool
+    also_in: Sequence[str]
 
 
 class ErasedMatch(TypedDict):

@@ -163,6 +163,17 @@ def test_what_was_erased_in_a_project_stays_out_of_the_home_and_a_term_out_of_al
     assert run(space.home, "import", "downloads", "-n", "home", "-a", "blind")["withheld"] == []
 
 
+def test_the_erasures_of_several_projects_apply_to_one_file(space, new_project, note):
+    texts = []
+    for folder in ("shop", "blog", "wiki"):
+        project = new_project(folder)
+        texts.append(note(f"{folder}/a.md", f"The keeper of the {folder} rests at noon, as"))
+        run(space.home, "import", folder)
+        space.client.forget([x["id"] for x in space.client.memories(prefix=project.namespace)])
+    write("all.md", "".join(f"Gate {n} is open.\n\nNote. {x}\n\n" for n, x in enumerate(texts)))
+    assert run(space.home, "import", "all.md")["withheld"] == [f"all.md:{n}" for n in (3, 7, 11)]
+
+
 def test_a_link_that_was_erased_in_a_project_stays_out_of_the_home(space, new_project):
     project = new_project("shop")
     write("shop/a.csv", "subject,relation,object\nudo,owes,bank")

@@ -44,6 +44,7 @@ from hive.wire.ids import DeltaId
 
 ENTRY_COUNT_MAX: Final = 256
 HOLDER_COUNT_MAX: Final = 8
+NAMESPACE_COUNT_MAX: Final = 256
 
 
 class ImportEntry(TypedDict, total=False):
@@ -107,11 +108,16 @@ async def import_erased(
     project_terms: Annotated[
         bool, "In the home's namespace or a project: also look for the terms of all the others."
     ] = False,
+    also_in: Annotated[
+        Sequence[str], Range(0, NAMESPACE_COUNT_MAX), "Further namespaces whose erasures count."
+    ] = (),
 ) -> ErasedMatches:
     """Report which entries have all of an erased version, or the term of an erased subject."""
     name = readable_namespace(call, namespace)
-    call.disclose(name)
-    names = projects.names_in_project(call, name)
+    names: list[str] = []
+    for asked in (name, *(readable_namespace(call, other) for other in also_in)):
+        call.disclose(asked)
+        names += projects.names_in_project(call, asked)
     if not call.caller.is_operator:  # the operator also imports for agents that may not read
         names = list(filter(call.may_read, names))
     indexes = await call.node.kinds.erasures.indexes(names)

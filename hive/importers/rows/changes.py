@@ -59,7 +59,7 @@ from hive.importers.rows.rereading import follow_rows
 from hive.importers.rows.sharing import SharedRecords
 from hive.importers.rows.text_adoption import TextAdoption, has_unlisted_texts
 from hive.importers.rows.withholding.erasures import Erasures
-from hive.importers.rows.withholding.lookups import ErasedLookups
+from hive.importers.rows.withholding.lookups import ErasedLookups, Prefilter
 from hive.importers.rows.withholding.sketches import event_for, lacks_cells, later_rows, sketch_of
 from hive.importers.scope import Scope
 from hive.importers.stored import StoredVersions, current_item, recent_versions
@@ -297,12 +297,17 @@ class Changes:
     def _inherited(self) -> list[tuple[History, Sources, ErasedLookups]]:
         """A project's hosts also read the home's namespace, so erasures apply both ways."""
         inherited = []
+        prefilter = Prefilter(self._client, self._target.author)
+        is_many = not self._target.is_in_project and len(self.lookups.projects) > 1
         for name in [None] if self._target.is_in_project else self.lookups.projects:
             with suppress(ConfigError, NotPermitted):  # a token for the project alone
                 found = self._client.call("destination", namespace=name, agent=self._target.author)
                 history = History(self._client, found)
                 other = self._target._replace(namespace=found["namespace"])
-                lookups = ErasedLookups(self._client, other)
+                lookups = ErasedLookups(
+                    self._client, other, prefilter=prefilter if is_many else None
+                )
+                prefilter.namespaces.append(other.namespace)
                 inherited.append((history, Sources(history, other, Scope()), lookups))
         return inherited
 

@@ -13,6 +13,7 @@ from hive.importers.stored import recent_versions, version_ids
 from hive.importers.target import Target
 
 BATCH_COUNT: Final = 256
+"""Of the entries, ids or namespaces in one call."""
 
 Entry = Mapping[str, Any]
 Match = Mapping[str, Any]
@@ -29,9 +30,39 @@ def entry_of(value: Item | Fact | str, *, is_row: bool = False) -> Entry:
     return fields | {"names": [*value.tags, value.kind, value.key or ""], "is_row": is_row}
 
 
-class ErasedLookups:
-    def __init__(self, client: Caller, target: Target, *, project_terms: bool = False) -> None:
+class Prefilter:
+    """Looks up each entry once for many namespaces, because most entries match in none of them."""
+
+    def __init__(self, client: Caller, agent: str) -> None:
         self._client = client
+        self._agent = agent
+        self.namespaces: list[str] = []
+        self._has_match: dict[str, bool] = {}
+
+    def positions(self, entries: Sequence[Entry]) -> list[int]:
+        """Of the entries that have something erased in any of the `namespaces`."""
+        keys = list(map(str, entries))
+        new = [x for x, key in zip(entries, keys, strict=True) if key not in self._has_match]
+        for batch in batched_by_size(new, _size_of, BATCH_BYTES_MAX, BATCH_COUNT):
+            self._has_match |= dict.fromkeys(map(str, batch), False)
+            for first, *others in batched(self.namespaces, BATCH_COUNT):
+                place = {"namespace": first, "also_in": others, "agent": self._agent}
+                for match in self._client.call("import_erased", entries=batch, **place)["matches"]:
+                    self._has_match[str(batch[match["position"]])] = True
+        return [at for at, key in enumerate(keys) if self._has_match[key]]
+
+
+class ErasedLookups:
+    def __init__(
+        self,
+        client: Caller,
+        target: Target,
+        *,
+        project_terms: bool = False,
+        prefilter: Prefilter | None = None,
+    ) -> None:
+        self._client = client
+        self._prefilter = prefilter
         self._project_terms = project_terms
         self._place = {"namespace": target.namespace, "agent": target.author}
         self._version_ids: dict[str, list[str]] = {}
@@ -57,13 +88,18 @@ class ErasedLookups:
     def matches(self, entries: Sequence[Entry]) -> list[list[Match]]:
         """For each entry."""
         found: list[list[Match]] = [[] for _ in entries]
+        positions: Sequence[int] = range(len(entries))
+        if self._prefilter and entries and self.has_erasures:
+            positions = self._prefilter.positions(entries)
         start = 0
-        batches = batched_by_size(entries, _size_of, BATCH_BYTES_MAX, BATCH_COUNT)
+        batches = batched_by_size(
+            (entries[at] for at in positions), _size_of, BATCH_BYTES_MAX, BATCH_COUNT
+        )
         has_terms = entries and self._project_terms and self._summary.get("has_project_terms")
         arguments = self._place | ({"project_terms": True} if has_terms else {})
         for batch in batches if has_terms or (entries and self.has_erasures) else ():
             for match in self._client.call("import_erased", entries=batch, **arguments)["matches"]:
-                found[start + match["position"]].append(match)
+                found[positions[start + match["position"]]].append(match)
             start += len(batch)
         return found
 
