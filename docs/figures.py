@@ -25,7 +25,7 @@ To size a federation, see [Plan capacity](../operate/capacity.md). [Limits](../r
 All nodes and clients shared two cores of an AMD EPYC, with Linux and CPython 3.14. The speed of this virtual machine varies by up to a factor of two,
 so compare times only within a row. Counts and simulated latencies do not depend on the host.
 
-A column "0.13" repeats the column on its left for that release, on the same Python. A benchmark with `--baseline` takes turns between the two.
+A column of an earlier release, such as "0.13", repeats the column on its left for that release, on the same Python. A benchmark with `--baseline` takes turns between the two.
 For the others, `tests/measurements/beside_release.py` ran the command in both checkouts."""  # noqa: E501
 
 REQUIRED_KEYS = {"section", "command", "commit", "host", "source"}
