@@ -130,6 +130,7 @@ class Host:
             last = document.item_places()[-1:]
             return any(place in last and why == Reason.SUBJECT for place, why in withheld)
 
-        # The file's real inode and modification time would differ in a replay.
+        # The file's real inode and modification time would differ in a replay. Its path still does,
+        # because the world's folder has a random name.
         with patch.object(renames, "digest_of", lambda *_: digest_of(f"{file.name} {paragraphs}")):
             return await trio.to_thread.run_sync(run)
