@@ -76,7 +76,7 @@ def test_no_read_returns_anything_outside_the_prefix(served, agent, ids):
     inside, outside = ids
     values = {"text": "ferry", "id": inside, "entity": "ferry", "alias": "ferry"}
     values |= {"source": "ferry", "target": "port", "query": "ferry", "from_start": True}
-    values |= {"keys": ["ferry"]}
+    values |= {"keys": ["ferry"], "match": ["ferry knows ?other"]}
     reads = [op for op in operations().values() if op.agents and op.read_only and op.needs & RECALL]
     with task(served, agent, "recall") as client:
         for operation in (op for op in reads if not op.name.startswith("aggregate")):
