@@ -105,7 +105,7 @@ def test_a_dry_run_fails_in_an_outage_unless_the_write_is_queued(in_world):
         id = (await call("remember", text="Erika Beispiel", namespace="commons"))["id"]
         await world.settle()
         world.partition("bell-1")
-        await world.advance(3_600)
+        await world.advance(120)  # the node is no longer fresh
         for dry_run in (True, False):
             with pytest.raises(Refused) as raised:
                 await call("forget", ids=[id], queue=False, dry_run=dry_run)
