@@ -186,7 +186,7 @@ class Settler:
         """Each operator decides against them. That needs no agent, and so no approval."""
         session = self._session
         writes = session.observer.writes.values()
-        for node in self._nodes:
+        for node in self._world.names:
             if not (held := session.observer.holdings(node).held_edits):
                 continue
             logged = frozenset(write for write in writes if not write.is_provisional)
