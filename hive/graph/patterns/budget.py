@@ -6,7 +6,7 @@ join that is too large fails without making its rows.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
@@ -53,8 +53,14 @@ class Budget:
             self._steps_to_pause = PAUSE_STEP_COUNT
             self._pause()
 
-    def paced[T](self, items: Sequence[T]) -> Iterator[Sequence[T]]:
+    def paced[T](self, items: Sequence[T]) -> Iterable[Sequence[T]]:
         """The items in batches, with pauses between them."""
+        if len(items) > PAUSE_STEP_COUNT:
+            return self._batches(items)
+        self.note_work(len(items))
+        return (items,) if items else ()
+
+    def _batches[T](self, items: Sequence[T]) -> Iterator[Sequence[T]]:
         for batch in batched(items, PAUSE_STEP_COUNT):
             yield batch
             self.note_work(len(batch))

@@ -88,7 +88,7 @@ def closure(
                 goals[start].difference_update(names)
             if not search.is_finished and (goals is None or goals[start]):
                 unfinished[start] = search
-                frontier.update(dict.fromkeys(search.levels[-1]))
+                frontier.update(dict.fromkeys(edges.not_loaded(search.levels[-1])))
         edges.load(frontier)
         running = unfinished
     return {start: search.reached for start, search in searches.items()}

@@ -30,11 +30,15 @@ class Edges:
         self._loaded: set[Value] = set()
         self._all_starts: list[Value] | None = None
 
+    def not_loaded(self, values: Iterable[Value]) -> list[Value]:
+        loaded = self._loaded
+        return [value for value in values if value not in loaded]
+
     def load(self, values: Iterable[Value]) -> None:
         """Completes `targets` for every end that meets one of the values."""
         if self._all_starts is not None:
             return
-        if not (new := [value for value in values if value not in self._loaded]):
+        if not (new := self.not_loaded(values)):
             return
         if len(new) > self._budget.available:  # fail before resolving their aliases
             self._budget.charge(len(new))
@@ -84,7 +88,6 @@ class Edges:
         links = [(near, far, origins[origin].org) for near, far, origin in pairs]
         self.has_entities = True
         for near, far, org in sorted_in_runs(links, self._budget.note_work):
-            self._budget.note_work(1)
             start = ends.value(org, near) if near in with_others else near
             target = ends.value(org, far) if far in with_others else far
             self.targets.setdefault(start, {})[target] = None

@@ -28,6 +28,8 @@ class Ends:
     def with_other_names(self, names: Collection[str]) -> set[str]:
         """Those that have entity statements or versions in scope."""
         named = sorted(self.reader.with_namings(names))
+        if named:
+            self.reader.expect_entities(len(named))
         found = set(filter(self.entities.references, named))
         if _ID_LENGTH in map(len, names):
             ids = sorted(name for name in names if len(name) == _ID_LENGTH)
@@ -36,13 +38,14 @@ class Ends:
 
     def value(self, org: str, name: str) -> Value:
         """The end of one of the organisation's links."""
-        if (org, name) not in self._by_name:
+        if (value := self._by_name.get((org, name))) is None:
             root = str(self.entities.canonical(org, name))
-            if (org, root) not in self._by_name:
+            if (value := self._by_name.get((org, root))) is None:
                 names = sorted({self.newest(str(each)) for each in self.entities.names(org, root)})
-                self._by_name[org, root] = self.values.end(self.newest(root), tuple(names))
-            self._by_name[org, name] = self._by_name[org, root]
-        return self._by_name[org, name]
+                value = self.values.end(self.newest(root), tuple(names))
+                self._by_name[org, root] = value
+            self._by_name[org, name] = value
+        return value
 
     def signed_value(self, org: str, name: str) -> Value:
         """`value` for a name that may have no others."""
@@ -65,7 +68,7 @@ class Ends:
 
     def newest(self, name: str) -> str:
         """The name itself, unless it is the id of a memory that has a later version."""
-        return self._versions_of(name)[-1]
+        return self._versions_of(name)[-1] if len(name) == _ID_LENGTH else name
 
     def _versions_of(self, name: str) -> tuple[str, ...]:
         if len(name) != _ID_LENGTH:

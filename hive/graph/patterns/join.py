@@ -128,7 +128,7 @@ class Join:
 
     def _extended(self, starts: list[_Start]) -> list[Row]:
         self._table.charge_rows(sum(len(targets) for _, targets in starts))
-        return self._collected((*row, target) for row, targets in starts for target in targets)
+        return self._collected(row + end for row, targets in starts for end in zip(targets))
 
     def _collected(self, made: Iterator[Row]) -> list[Row]:
         rows: list[Row] = []

@@ -10,13 +10,13 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
-from itertools import chain
 from operator import itemgetter
 from typing import Any, Final
 
 from hive.batches import batched
 from hive.graph.model import OPEN_END, Edge, Scope
 from hive.graph.patterns.budget import Budget
+from hive.graph.query.sorting import sorted_in_runs
 from hive.graph.query.view import FAR_END, End, Naming, Sharing, View
 from hive.graph.storage.index import GraphIndex
 
@@ -31,6 +31,8 @@ SCAN_LINK_COUNT_MAX: Final = 250_000
 """Counting more would delay a pause."""
 NAMING_LOOKUP_COST: Final = 6
 """One statement about a name takes as long as reading so many rows of the whole table."""
+LOOKUPS_PER_ENTITY: Final = 4
+"""An entity with one alias has two names, and each is looked up in both directions."""
 
 Pair = tuple[str, str, int]
 """A link's near name, far name and origin."""
@@ -156,6 +158,12 @@ class LinkReader(View):
                 self._named.update(name for (name,) in self._all_rows("name FROM names n WHERE 1"))
         return self._named.intersection(asked)
 
+    def expect_entities(self, count: int) -> None:
+        """Reads all statements now, if single lookups for so many entities would cost more."""
+        cost = self._naming_cost + count * LOOKUPS_PER_ENTITY * NAMING_LOOKUP_COST
+        if self._all_namings is None and cost > self._naming_count:
+            self._read_all_namings()
+
     def namings(self, name: str) -> list[Naming]:
         known = self._namings_in_memory()
         found = list(self._namings(name)) if known is None else known.get(name, [])
@@ -191,11 +199,10 @@ class LinkReader(View):
 
     def _read_all_namings(self) -> None:
         origins = self._index.origins
-        stamped: dict[str, list[tuple[int, bytes, Naming]]] = {}
-        rows = self._all_rows(f"hlc, id, name, entity, origin {self._names_sql}")
-        for hlc, id, name, entity, origin in rows:
-            stamped.setdefault(name, []).append((hlc, id, Naming(entity, id, origins[origin])))
-            self._all_given.setdefault((entity, origins[origin].org), []).append(name)
-        self._all_namings = {}
-        for name in chain.from_iterable(self.budget.paced(list(stamped))):
-            self._all_namings[name] = [naming for _, _, naming in sorted(stamped[name])]
+        rows = list(self._all_rows(f"hlc, id, name, entity, origin {self._names_sql}"))
+        namings: dict[str, list[Naming]] = {}
+        for _, id, name, entity, number in sorted_in_runs(rows, self.note_work, itemgetter(0, 1)):
+            origin = origins[number]
+            namings.setdefault(name, []).append(Naming(entity, id, origin))
+            self._all_given.setdefault((entity, origin.org), []).append(name)
+        self._all_namings = namings

@@ -656,8 +656,6 @@ class View:
 
     def case_variants(self, name: str) -> list[NameUse]:
         """The names that differ from this one only in case or accents, sorted."""
-        if not self.may_have_variants(name):
-            return []
         return self._spelled_like(name, lambda other: folded(other) == folded(name))
 
     def may_have_variants(self, name: str) -> bool:
@@ -674,6 +672,8 @@ class View:
         return {name for (name,) in self._index.db.execute(sql, (json.dumps(keyed),))}
 
     def _spelled_like(self, name: str, is_wanted: Callable[[str], bool]) -> list[NameUse]:
+        if not self.may_have_variants(name):
+            return []
         plain = plain_spelling(name)
         key = key_of(plain)
         orgs = f"{skip_scan('spellings', 'key', 'org')} SELECT number FROM lanes WHERE number >= 0"

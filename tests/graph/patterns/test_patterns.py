@@ -55,6 +55,10 @@ def test_random_patterns_equal_a_brute_force_on_every_node(index, seed, steps, m
             # Another node has the links in another order, and lacks the unreadable ones.
             assert page_of(other, request, scope, proof=True)[:5] == page[:5]
             assert steps[-1] == steps[-2]
+            with monkeypatch.context() as patch:
+                patch.setattr(reader, "NAMING_LOOKUP_COST", 0)  # aliases are read one at a time
+                assert page_of(index, request, scope, proof=True)[:5] == page[:5]
+                assert steps[-1] == steps[-2]
             if not {"count_of", "without"} & request.keys():
                 _check_proof(statements, scope, request, page, stream)
 
