@@ -179,6 +179,22 @@ def test_long_results_are_shortened_and_pages_skip_nothing(host, long_ids):
     assert seen == [id[:10] for id in reversed(long_ids)]
 
 
+def test_the_offset_of_a_shortened_ranking_continues_without_a_gap(served):
+    """A page shows its ended memories last, so they are the first that would not fit."""
+    ended = {"valid_from_ms": 1_000 * SECONDS, "valid_until_ms": 1_001 * SECONDS}
+    items = [{"text": f"Winch {number} is on loan", **ended} for number in range(4)]
+    items += [{"text": f"Winch {number} stands in the yard"} for number in range(4, 20)]
+    served.operator.call("remember_many", items=items, namespace="home/winches")
+    host = Host(served, "full")
+    asked = {"context": "winch loan", "namespace": "home/winches", "limit": 20, "exact": True}
+    pages = [host.use("recall", **asked, max_bytes=3_000)]
+    while note := re.search(r"offset=(\d+)", pages[-1].get("note", "")):
+        pages.append(host.use("recall", **asked, max_bytes=3_000, offset=int(note[1])))
+    assert len(pages[0]["hits"]) == 20 - pages[0]["omitted"] < 20
+    texts = [hit["text"] for page in pages for hit in page["hits"]]
+    assert sorted(texts) == sorted(item["text"] for item in items)
+
+
 def test_a_program_can_ask_for_whole_texts_and_a_forget_counts_its_targets(served, long_ids):
     host = Host(served, "core")
     page = host.use("list", namespace="home/long", limit=1_000, max_bytes=2**21)
