@@ -85,8 +85,8 @@ _RUN: Final = b"\1" * 20
 _BOUNDARIES: Final = (
     rb"(?<![A-Za-z0-9])\d*",  # a separator, or a line number
     rb"\\(?:[abefnrtv]|x\w{2}|u\w{4}|U\w{8})",  # backslash escapes
-    rb"%(?:25)*[0-9A-Fa-f]{2}|=[0-9A-F]{2}",  # URLs, and quoted-printable mail
-    rb"\[[\d;]*[mK]|\^[IJM@]",  # a terminal's colours and control characters
+    rb"%(?:25)*(?:u\w{2})?[0-9A-Fa-f]{2}|=[0-9A-F]{2}",  # URLs, and quoted-printable mail
+    rb"\[[\d;?]+[A-Za-z]|\[[mHJK]|\(B|\^[IJM@]",  # a terminal's control sequences and characters
     rb"`[nrt]|%[ns]",  # PowerShell's escapes, and format strings
     rb"(?<![\w-])-[A-Za-z]",  # an option with its value attached, as in `-pTOKEN`
 )

@@ -146,6 +146,7 @@ def test_ids_and_placeholders_are_not_credentials():
         *("TOKEN_", "key=", "https://ci:", "12", "\u5bc6\u94a5", "docker login -p", "Bearer%20"),
         *(r"a\n", r"a\\t", r"a\x20", r"a\u00a0", r"a\040", "a%253D", "token=3D", "a#012", "a`n"),
         *("\x1b[1;32m", r"\u001b[0m", "\x1b[K", "a^M", "a%n"),
+        *("\x1b[?25h", "\x1b[0G", "\x1b[1;1H", "\x1b[H", "\x1b[2J", "\x1b(B", "a%u0020"),
     ],
 )
 def test_an_escape_or_a_separator_may_precede_any_token(before):
