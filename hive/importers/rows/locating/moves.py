@@ -2,12 +2,12 @@
 
 Two facts show that a new folder continues a missing one:
 
-    a clone     a file has the git origin and relative path that a file of a missing checkout had.
-                If the history has no origin, the clone has most of the old files, unchanged
+    a clone     a file has the git origin and relative path that a file of a missing checkout had
     a rename    a file is the same one on disk (`renames.file_id`)
 
 A folder only resembles it if it has all the old entries, or the old name and most of the files,
-perhaps edited. It may be a copy, or another site's handbook, so the user decides.
+perhaps edited. So does a clone with most of the old files, if the history has no origin. It may be a
+copy, or another site's handbook, so the user decides.
 
 All the old folder's sources then move, including those whose file was edited or deleted.
 """
@@ -76,8 +76,9 @@ class MoveFinder:
         """The new path of each source that has moved, by its id. `is_moved` asks the user."""
         moves: dict[str, str] = {}
         tried = set()
-        for find in (self._cloned_or_renamed, self._copied) if self._gone else ():
-            for old, new, is_fact in find():
+        finders = (self._cloned_or_renamed, True), (self._copied, False)
+        for find, is_fact in finders if self._gone else ():
+            for old, new in find():
                 paths = {} if (old, new) in tried else self._paths_after_move(old, new)
                 tried.add((old, new))
                 if paths and (is_fact or is_moved()):
@@ -99,19 +100,19 @@ class MoveFinder:
     def _gone_from(self, folder: str) -> list[Source]:
         return [source for source in self._gone if source.path.startswith(f"{folder}/")]
 
-    def _cloned_or_renamed(self) -> Iterator[tuple[str, str, bool]]:
+    def _cloned_or_renamed(self) -> Iterator[tuple[str, str]]:
         by_id = {file_id(file): path for path, file in self._new.items()}
         by_checkout = {self._scope.checkout_of(file): path for path, file in self._new.items()}
         for source in self._gone:
             id = self._history.file_ids.get(source.id)
             if id and _name(by_id.get(id, "")) == _name(source.path):
-                yield *self._folders(source.path, by_id[id]), True
+                yield self._folders(source.path, by_id[id])
         for source in self._gone:
             checkout = self._history.placement(source.id).checkout
             if checkout and checkout in by_checkout:
                 root = source.path.removesuffix(f"/{checkout.partition('/')[2]}")
                 if root != source.path and not self._may_exist(root):
-                    yield *self._folders(source.path, by_checkout[checkout]), True
+                    yield self._folders(source.path, by_checkout[checkout])
 
     def _folders(self, old: str, new: str) -> tuple[str, str]:
         """The highest missing folder that a file's two paths show to have moved, and where to."""
@@ -124,7 +125,7 @@ class MoveFinder:
             new = _parent(new)
         return old, new
 
-    def _copied(self) -> Iterator[tuple[str, str, bool]]:
+    def _copied(self) -> Iterator[tuple[str, str]]:
         root = self._scope.real_folder or _parent(next(iter(self._new), ""))
         counts: Counter[str] = Counter()
         namesakes: dict[str, list[tuple[Source, Path]]] = defaultdict(list)
@@ -144,12 +145,12 @@ class MoveFinder:
                 continue
             needed = counts[folder] // 2 + 1
             if new_origin and len(pairs) > 1 and self._are_versions(pairs, needed, False):
-                yield folder, root, True
+                yield folder, root
             elif _name(folder) == _name(root):
                 if self._are_versions(pairs, needed, True):
-                    yield folder, root, False
+                    yield folder, root
             elif self._scope.real_folder and self._are_versions(pairs, counts[folder], False):
-                yield folder, root, False
+                yield folder, root
 
     def _are_versions(
         self, pairs: Sequence[tuple[Source, Path]], count: int, may_differ: bool

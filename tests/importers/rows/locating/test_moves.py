@@ -205,6 +205,18 @@ def test_a_folder_that_resembles_a_missing_one_needs_an_answer(space, answer, mo
     assert space.texts() == ([] if answer in ("--moved", "y") else sorted(NOTES.values()))
 
 
+@pytest.mark.parametrize("new", ["graz/handbook", "graz/rules"])
+def test_a_clone_only_resembles_a_missing_folder_that_had_no_origin(space, new):
+    fill("linz/handbook")
+    space.load("linz/handbook")
+    fill(new, "graz")
+    shutil.rmtree("linz")
+    write(f"{new}/gate.md", "The gate closes at ten.")
+    assert "`--not-moved`" in space.fail("import", new)
+    assert space.texts() == sorted(NOTES.values())
+    assert space.load(new, None, "--moved")["updated"] == 1
+
+
 def test_two_existing_folders_share_no_memory(space):
     for town in ("linz", "graz"):
         fill(f"{town}/handbook")
