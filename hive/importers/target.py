@@ -36,11 +36,16 @@ class Target(NamedTuple):
     earlier: EarlierImports
     is_in_project: bool = False
 
-    def warnings(self) -> list[str]:
-        """For an import that writes something."""
+    def warnings(self, *, is_by_default: bool) -> list[str]:
+        """For an import that writes something. `is_by_default` means that it named no namespace."""
         present = self.namespaces[0]
         if present == self.namespace:
             return []
+        if is_by_default and self.namespace not in self.left:
+            return [
+                f"this project is now in {present}, but new memories of these files stay private, "
+                f"in {self.namespace}. Only edits of memories that you have shared apply there"
+            ]
         readers = ", where its former partners receive them" if self.namespace in self.left else ""
         return [
             f"this project is now in {present}, so edits of its memories apply there. "

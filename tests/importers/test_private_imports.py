@@ -97,6 +97,13 @@ def test_no_later_import_or_sharing_takes_it_along(project):
     assert project.shared_texts() == ["Release on Fridays."]
 
 
+def test_an_import_into_a_shared_project_says_that_the_file_stays_private(project):
+    project.share()
+    said = project.type("import", "salaries.csv")
+    assert f"stay private, in {project.private}" in said
+    assert "--namespace" not in said, "following that advice would share the file"
+
+
 def test_sharing_a_file_shares_only_that_file_and_nothing_that_was_deleted_from_it(project):
     write("other.md", "Another private file.")
     project.type("import", "other.md")

@@ -66,8 +66,9 @@ class Sharing:
         elif status["is_shared"] and status["private_count"]:
             lines.append(
                 f"Private memories of this project: {status['private_count']:,}. "
-                f"`hive mcp share --namespace {namespace}` offers to share them. "
-                f"To share an imported file, run `hive import PATH --namespace {namespace}`."
+                f"`hive mcp share --namespace {namespace}` offers to share them, except files "
+                "that were imported without a namespace. "
+                f"To share such a file, run `hive import PATH --namespace {namespace}`."
             )
         if self.is_dry_run and (status["is_shared"] or status["invited"]):
             lines.append(_claims_line(namespace))
