@@ -6,8 +6,8 @@ Two facts show that a new folder continues a missing one:
     a rename    a file is the same one on disk (`renames.file_id`)
 
 A folder only resembles it if it has all the old entries, or the old name and most of the files,
-perhaps edited. So does a clone with most of the old files, if the history has no origin. It may be a
-copy, or another site's handbook, so the user decides.
+perhaps edited. So does a clone with most of the old files, if the history has no origin. It may be
+a copy, or another site's handbook, so the user decides.
 
 All the old folder's sources then move, including those whose file was edited or deleted.
 """
