@@ -2,11 +2,13 @@
 
 import gc
 import json
+import shutil
 import socket
 import tracemalloc
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from http.client import HTTPResponse
+from unittest.mock import Mock
 
 import pytest
 
@@ -97,6 +99,28 @@ def test_an_unread_page_moves_to_disk_when_another_agent_needs_its_bytes(tmp_pat
             tracemalloc.stop()
             gc.enable()
         assert len(served.operator.list(prefix="home/docs", count=COUNT)["memories"]) == COUNT
+
+
+def test_an_unread_page_stays_in_memory_if_the_disk_is_nearly_full(tmp_path, monkeypatch):
+    monkeypatch.setattr(answer_budget, "BUDGET_BYTES", 8 * 2**20)
+    monkeypatch.setattr(large_answers, "SLOW_S", 0.1)
+    monkeypatch.setattr(connection, "SEND_S", 600)
+    usage = shutil.disk_usage(tmp_path)._replace(free=large_answers.FREE_BYTES_MIN)
+    disk = Mock(**{"disk_usage.return_value": usage})
+    files = Mock()
+    monkeypatch.setattr(large_answers, "shutil", disk)
+    monkeypatch.setattr(large_answers, "tempfile", files)
+    with serving(tmp_path) as served, ThreadPoolExecutor() as threads:
+        other = bearer(served.token_of("docs"))
+        items = [{"text": f"Pump {n} {'-' * 60_000}", "indexed": False} for n in range(COUNT)]
+        served.operator.remember_many(items, namespace="home/docs")
+        with ask(served, "list", count=COUNT) as slow:
+            assert slow.recv(1, socket.MSG_PEEK)
+            request = {"json": {"count": COUNT}, "headers": other, "timeout": 120}
+            waiting = threads.submit(served.http.post, "/v1/list", **request)
+            eventually(lambda: disk.disk_usage.called, "another agent needs the page's bytes")
+            assert answer_on(slow)["memories"] == waiting.result().json()["memories"]
+    assert not files.TemporaryFile.called
 
 
 def test_large_requests_wait_for_their_agents_share(tmp_path, monkeypatch):

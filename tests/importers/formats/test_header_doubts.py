@@ -55,6 +55,7 @@ def test_a_first_row_that_may_be_no_header_is_doubted(parsed, text):
         ",0\n0,1.5\n1,2.5\n",
         "team,1st,2nd\nLinz,3,4\n",
         "text,5\nGood,3\n",
+        "name,2025\nAnn,1990\nMax,2001\n",
         "0,1\n3.5,2\n",
         "fund,25%,50%,75%\nAlpha,3%,5%,9%\n",
         "tier,€10,€20\nBasic,€1,€2\n",
