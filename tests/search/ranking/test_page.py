@@ -4,7 +4,9 @@ from itertools import product
 
 import pytest
 
-from hive.memory.queries.ranking import cut
+from hive.memory.queries.ranking import Candidate, cut
+from hive.search.backend import Query
+from hive.search.ranking.page import build_page
 from hive.wire.randomness import Stream
 from tests.search.ranking.helpers import ANSWERS, FLOODS, QUESTION
 
@@ -53,3 +55,20 @@ def test_a_short_page_ends_with_the_hit_that_a_crowd_pushed_out(store):
     for count in (2, 5, 10):
         assert store.hits(QUESTION, count=count)[-1].delta_id == answer
     assert answer not in [hit.delta_id for hit in cut(store.hits(QUESTION, count=10), 5, 10)]
+
+
+def test_a_candidate_that_only_a_longer_page_brings_is_not_promoted():
+    def candidate(place, org, *, is_strong=True):
+        fields = {"sponsor": org, "fingerprint": place + 1, "is_undistorted": True}
+        return Candidate(place.to_bytes(32), 1_000 - place, org, is_strong, **fields)
+
+    crowd = [candidate(place, b"acme") for place in range(20)]
+    ranked = [*crowd, candidate(20, b"cora")]
+    weak = candidate(21, b"bell", is_strong=False)
+
+    def order(count):
+        query = Query(text="pump", namespaces=("commons",), count=count)
+        page = build_page(lambda asked: ([*ranked[: asked.count], weak], True), query, bytes.hex)
+        return [hit.delta_id for hit in sorted(page.hits, key=lambda hit: hit.place)]
+
+    assert order(30)[:5] == order(5)
