@@ -123,7 +123,7 @@ async def successor(
 
 
 def marked_as_update(draft: Draft) -> Draft:
-    """Tells the result of `update` from a put, so that a concurrent forget erases it."""
+    """Tells an update from a put, so that a concurrent forget erases it."""
     content = content_of(draft.body)
     if content is None or content.key is None:
         return draft

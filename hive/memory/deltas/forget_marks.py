@@ -2,10 +2,14 @@
 
 A forget that a user asked for *ends* its memories, so it also covers the updates that it did not
 know (`hive.memory.life_cycle.late_edits`). Other forgets erase only their targets: a withdrawal of
-shared copies, the drop of a cut-off version, and every forget that was written without this mark.
+shared copies, the drop of a cut-off version, an adapter's conditional forget, and every forget that
+was written without this mark.
 
 The mark is `hive/ends/v1` and one byte. In a subject erasure of a scope, that byte is the position
 of the scope's segment in the namespace, counted from 0. Otherwise it is 0, as no scope comes first.
+
+In an adapter's namespace the mark counts only if `del` follows it. Older nodes write the mark
+without that, also when the memory tool renames a file, which must not erase a concurrent edit.
 
 A forget by text, tag, kind or metadata has the mark `hive/holds/v1` instead. Its filter may not
 match an update that it did not know, so that is kept for review (`hive.memory.held_edits`).
@@ -22,14 +26,16 @@ from hive.errors import MalformedFrame
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.parts import is_adapter_namespace
 
 _MARK: Final = b"hive/ends/v1"
+_DELETION: Final = b"del"
 _HOLDING_MARK: Final = b"hive/holds/v1"
 
 
 def ending(forget: Draft, scope_position: int = 0) -> Draft:
     """Marks a forget as the end of its targets' memories, and optionally of their scope."""
-    return _marked(forget, _MARK + bytes([scope_position]))
+    return _marked(forget, _MARK + bytes([scope_position]) + _DELETION)
 
 
 def holding(forget: Draft) -> Draft:
@@ -39,7 +45,10 @@ def holding(forget: Draft) -> Draft:
 
 def is_ending(delta: Delta) -> bool:
     """Whether `ending` marked this delta."""
-    return bool(_after(_MARK, delta))
+    rest = _after(_MARK, delta)
+    if rest and is_adapter_namespace(delta.header.namespace):
+        return rest.startswith(_DELETION, 1)
+    return bool(rest)
 
 
 def covers_late_edits(delta: Delta) -> bool:

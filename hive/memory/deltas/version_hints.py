@@ -10,8 +10,8 @@ first 8 bytes of the id of the memory's first version, and the first 4 bytes of 
 version that introduced its text, or zeros for a new text. An update that expires also names the
 first version as replaced.
 
-A version with a key is either a put or the result of `update`. The latter has 48 minus the number
-in that byte. A node that does not know this mark reads the number as 0.
+A version with a key is either a put or an update, which `update` or an adapter's edit writes. The
+latter has 48 minus the number in that byte. A node that does not know this mark reads that as 0.
 
 A stored update may have a wholly random salt, without hints. Such an update keeps a text if the two
 texts are equal or, once the earlier one is erased, if its `created_at_ms` is the time at which an

@@ -3,9 +3,12 @@
 from dataclasses import replace
 
 import pytest
+import trio
 
-from hive.api.erasure.late_edits import LateEdits
+from hive.api.erasure.late_edits import HOLD_WAIT_S, LateEdits
 from hive.api.erasure.steps import checking
+from hive.memory.deltas import forget_marks
+from hive.memory.parts import PARTS_FIELD
 from tests.api.erasure.erasure_world import EDITS, FORGETS, SECRET, Client, scenario
 from tests.support.node import offline
 
@@ -253,6 +256,39 @@ def test_an_edit_between_a_listing_and_the_forget_of_its_ids_is_held():
         assert not await one.traces()
 
 
+def test_a_forget_of_listed_ids_takes_a_keys_value_that_had_already_lost():
+    @scenario
+    async def _(world, one, two):
+        await apart(world, one, key="rest")
+        await two.write(f"{SECRET} rests at one", SHARED, key="rest")
+        await world.advance(1)
+        listed = await one.write(f"{SECRET} rests at two", SHARED, key="rest")
+        await come_to_rest(world)
+        await one.forget(ids=[listed], hold_edits=True)
+        assert not await one.traces()
+
+
+def test_another_node_leaves_a_held_edit_to_its_writer_at_first(monkeypatch):
+    forget = LateEdits._forget
+    waits_s = []
+
+    async def only_on_first(self, edits):
+        if self._node.own.name == "acme-1":
+            waits_s.append(trio.current_time() - self._found_at_s[edits[0].version.id])
+            await forget(self, edits)
+
+    monkeypatch.setattr(LateEdits, "_forget", only_on_first)
+
+    @scenario
+    async def _(world, one, two):
+        id = await apart(world, one)
+        await two.update(id=id, text="A correction")
+        await one.forget(ids=[id], hold_edits=True)
+        await come_to_rest(world)
+        assert await one.texts(SHARED) == await two.texts(SHARED) == []
+        assert min(waits_s) >= HOLD_WAIT_S
+
+
 def test_a_put_that_repeats_a_held_text_is_held_with_its_own_tags():
     @scenario
     async def _(world, one, two):
@@ -327,6 +363,64 @@ def test_a_dropped_edit_is_not_held_by_a_node_that_gets_it_later(monkeypatch):
         await two.cut_off_drop(ids=[(await held_texts(two))["A correction"]])
         await come_to_rest(world)
         assert not world.node("acme-1").store.cut_offs(1)
+
+
+FILES = "acme/anthropic.files"
+
+
+def a_file(path):
+    return {"key": path, "kind": "anthropic.files", "verbatim": True}
+
+
+async def edit_file(node, path, text, **fields):
+    """The memory tool's `str_replace`."""
+    condition = {"if_version": (await node.get(key=path, namespace=FILES))["id"]}
+    await node.write(text, FILES, check_locally=True, **condition, **a_file(path), **fields)
+
+
+def test_an_adapters_edit_does_not_revive_a_deleted_item_and_a_new_item_stays():
+    @scenario
+    async def _(world, one, two):
+        for path in ("/theirs", "/ours"):
+            await one.write(f"{SECRET} rests at noon", FILES, **a_file(path))
+        await apart(world, one, FILES, **a_file("/gone"))
+        for path in ("/gone", "/theirs", "/ours"):
+            await one.forget(key=path, namespace=FILES)
+        await one.write("Our new file", FILES, **a_file("/ours"))
+        for path in ("/gone", "/ours"):
+            await edit_file(two, path, f"{SECRET} rests at one")
+        await two.forget(key="/theirs", namespace=FILES)
+        await two.write("Their first wording", FILES, **a_file("/theirs"))
+        await edit_file(two, "/theirs", "Their new file")
+        await come_to_rest(world)
+        for node in (one, two):
+            assert sorted(await node.texts(FILES)) == ["Our new file", "Their new file"]
+            assert not await node.traces()
+
+
+@pytest.mark.parametrize("is_older_node", [False, True])
+def test_an_adapters_edit_survives_a_concurrent_rename(monkeypatch, is_older_node):
+    @scenario
+    async def _(world, one, two):
+        id = await apart(world, one, FILES, **a_file("/old"))
+        await edit_file(two, "/old", "An edit")
+        with monkeypatch.context() as older_node:
+            if is_older_node:
+                older_node.setattr(forget_marks, "_DELETION", b"")
+                older_node.setattr(checking, "_marked", lambda _, x: forget_marks.ending(x))
+            await one.forget(key="/old", namespace=FILES, if_version=id, check_locally=True)
+        await come_to_rest(world)
+        assert await one.texts(FILES) == await two.texts(FILES) == ["An edit"]
+
+
+def test_an_edit_of_a_split_item_keeps_its_head_with_its_parts():
+    @scenario
+    async def _(world, one, two):
+        await apart(world, one, FILES, **a_file("/large"))
+        await edit_file(two, "/large", "The head", metadata={PARTS_FIELD: ["parts/", 1]})
+        await one.forget(key="/large", namespace=FILES)
+        await come_to_rest(world)
+        assert await one.texts(FILES) == ["The head"]
 
 
 def test_a_put_survives():

@@ -73,12 +73,18 @@ def _fate_of(call: Call, selection: Selection, held: Held) -> Fate:
 
 def _drafts(plan: Plan, reason: str) -> list[tuple[str, Draft]]:
     erased = plan.having(Fate.ERASE, Fate.ERASE_OWN_COPY_AND_QUEUE, Fate.DROP_PENDING)
-    mark = holding if plan.selection.holds_late_edits else ending
-    drafts = [(namespace, mark(draft)) for namespace, draft in forgetting(erased, reason)]
+    unmarked = forgetting(erased, reason)
+    drafts = [(namespace, _marked(plan.selection, draft)) for namespace, draft in unmarked]
     if withdrawn := plan.having(Fate.WITHDRAW):
         drafts += forgetting(withdrawn, f"{WITHDRAWN}: {reason}" if reason else WITHDRAWN)
     on_conflict = plan.selection.on_conflict
     return [(namespace, replace(draft, on_conflict=on_conflict)) for namespace, draft in drafts]
+
+
+def _marked(selection: Selection, forget: Draft) -> Draft:
+    if selection.holds_late_edits:
+        return holding(forget)
+    return forget if selection.spares_late_edits else ending(forget)
 
 
 async def _targets_of_earlier_forgets(call: Call) -> dict[DeltaId, Held]:

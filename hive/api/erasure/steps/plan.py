@@ -31,6 +31,8 @@ class Selection:
     """The entries that take no related ones with them, because their memory may live on."""
     holds_late_edits: bool = False
     """The entries were chosen by their content, which a concurrent update may have changed."""
+    spares_late_edits: bool = False
+    """The caller moves or pops the value that it has read, and does not mean a later one."""
     confirmed: set[DeltaId] = field(default_factory=set)
     """The ids that the caller found by content. A version that it cannot have seen is spared."""
     ownerless: list[Held] = field(default_factory=list)

@@ -32,6 +32,7 @@ from hive.memory.deltas.authoring import OnConflict
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
+from hive.memory.parts import is_adapter_namespace
 from hive.memory.scopes import id_of
 from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.remains import held_copies, versions_of
@@ -101,6 +102,7 @@ async def select_key(
     entries = forgettable(call, await _entries_with_key(call, namespace, key, life))
     selection = Selection(Leftovers(call), entries, keys={(namespace, key)})
     selection.on_conflict = OnConflict.FAIL if if_version else OnConflict.DEFAULT
+    selection.spares_late_edits = bool(if_version) and is_adapter_namespace(namespace)
     if not (ordered or entries) and outbox.is_offline(call, namespace):
         call.warnings.append(outbox.STALE_WARNING)
     is_newer_value = call.earlier.ids and current is not None
