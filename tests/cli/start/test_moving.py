@@ -125,7 +125,11 @@ def test_a_derived_default_namespace_follows_a_move(company, laptop):
     laptop.ask("agent", "issue", "bot", *rights)
     laptop.ask("agent", "set-namespace", "bot", "home/scratch")
     laptop.ask(*invited(company)[0], "--yes")
-    assert laptop.ask("remember", "moved", "--agent", "bot")["namespace"].endswith("/home/scratch")
+    home = Home(laptop.home)
+    with Client(Embedded(home, None, online=home.settings())) as new:
+        eventually(lambda: new.call("status")["freshness"]["is_fresh"], "the node is fresh")
+        written = new.call("remember", text="moved", agent="bot")
+    assert written["namespace"].endswith("/home/scratch")
 
 
 def test_a_move_does_not_default_to_namespaces_in_use(company, tmp_path):
