@@ -324,7 +324,7 @@ def _say_beyond_depth(
 ) -> None:
     if answer.get("beyond_depth") is not False and "beyond_depth" in answer:
         verb = "go" if answer["beyond_depth"] else "may go"
-        session.say(f"Links {verb} on beyond --depth {arguments['depth']}.")
+        session.say(f"Links {verb} on beyond depth {arguments['depth']}.")
 
 
 def _check_invalidated(arguments: Mapping[str, Any]) -> None:

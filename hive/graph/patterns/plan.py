@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from hive.errors import ConfigError
 from hive.graph.model import Scope
 from hive.graph.patterns.conditions import Condition, compile_conditions
-from hive.graph.patterns.syntax import Term, Triple
+from hive.graph.patterns.syntax import EXAMPLE, Term, Triple
 from hive.graph.query.view import End
 
 PATTERN_COUNT_MAX: Final = 16
@@ -164,7 +164,7 @@ def _side_groups(
 
 def _group(place: str, patterns: Sequence[Pattern], outer: Collection[str]) -> Group:
     if not patterns:
-        raise ConfigError(f"{place} has no pattern", hint='give one such as "?who works_at Acme"')
+        raise ConfigError(f"{place} has no pattern", hint=f"give one, such as {EXAMPLE}")
     variables = dict.fromkeys(name for pattern in patterns for name in pattern.variables)
     shared = tuple(name for name in variables if name in outer)
     own = tuple(name for name in variables if name not in outer)
