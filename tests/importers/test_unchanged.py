@@ -113,7 +113,12 @@ def content_for(name, numbers):
 @pytest.mark.parametrize("seed", range(2))
 def test_random_edits_give_the_same_memories_as_with_the_whole_log(load, client, tmp_path, seed):
     def memories(namespace):
-        return sorted((x["text"], x["source"], x["id"]) for x in client.memories(prefix=namespace))
+        """Two files can store an equal row. Such memories stay in the order of their writes.
+
+        Their ids are random, so an order by id would pick different ones in the two namespaces.
+        """
+        found = [(x["text"], x["source"], x["id"]) for x in client.memories(prefix=namespace)]
+        return sorted(found, key=lambda memory: memory[:2])
 
     def one_of(options):
         return options[chance.below(len(options))]
