@@ -106,7 +106,8 @@ def test_an_admitted_entry_that_left_its_file_returns_only_as_it_was(space, chan
     if change == "forgotten":
         space.client.forget([admitted])
     write(folder / name, gate + text)
-    report = space.load(folder, None, *SYNC)
+    answer = ["--moved"] if change == "moved folder" else []  # no unedited file proves the move
+    report = space.load(folder, None, *SYNC, *answer)
 
     if reason:
         assert withheld(report) == {f"{name}:3": reason}
