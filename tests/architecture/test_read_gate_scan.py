@@ -63,6 +63,7 @@ EXEMPTIONS = {
     "It selects what to erase, which must include hidden text. Reports go through `render`.": [
         "hive/node/erasure/matching.py",
         "hive/node/erasure/split_items.py",
+        "hive/protocol/erasure/by_content.py",
     ],
     "It composes a write from a version that the life cycle calls current, so it is not hidden.": [
         "hive/node/projects/copies.py",
