@@ -27,7 +27,7 @@ JOINED_COUNT: Final = 64
 """Single bodies that are tested together."""
 _TIME_KEY_COUNT: Final = 2_048
 """The keys of the time index that one snapshot reads."""
-_SKIPPED_COUNT: Final = 65_536
+_ERASED_KEY_COUNT: Final = 65_536
 """The keys of erased deltas that one snapshot passes over."""
 
 
@@ -123,7 +123,7 @@ def _live_page(
         space = txn.get(space_name(namespace), db=tables.spaces)
         if space is None or not cursor.set_range(space + start):
             return [], None
-        states = islice(cursor.iternext(keys=False), _SKIPPED_COUNT)
+        states = islice(cursor.iternext(keys=False), _ERASED_KEY_COUNT)
         with suppress(ValueError):  # `states` has no further live delta
             while len(ids) < _TIME_KEY_COUNT:
                 indexOf(states, live)  # moves the cursor, without a Python step for each key
