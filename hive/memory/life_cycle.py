@@ -437,11 +437,11 @@ def unseen_edits(family: Iterable[Version], seen: Container[bytes]) -> list[Delt
     """
     versions = sorted(family)
     known: list[Version] = []
-    replaced: set[bytes] = set()
+    replaced_ids: set[bytes] = set()
     for version in reversed(versions):
-        if any(id in seen or id in replaced for id in (version.id, *version.origins)):
+        if any(id in seen or id in replaced_ids for id in (version.id, *version.origins)):
             known.append(version)
-            replaced.update(version.replaces)
+            replaced_ids.update(version.replaces)
     texts = {version.text_id for version in known}
     return [
         version.id
