@@ -148,8 +148,8 @@ class Sources:
                 yield self.own.get(source.id, source)
 
     def _may_have_moved_alone(self, source: Source, document: Document) -> bool:
-        if self._scope.is_moved is False:
-            return False
+        if self._scope.is_moved is not None:  # the user has said so
+            return self._scope.is_moved
         has_folder = self.finder.may_exist(self.own[source.id].location.rpartition("/")[0])
         is_same_file = self._history.file_ids.get(source.id) == file_id(document.path)
         return has_folder or is_same_file or not self._scope.real_folder
