@@ -29,7 +29,8 @@ def write_once(path: Path, content: bytes | Iterable[bytes], mode: int = 0o600) 
     """
     parts = [content] if isinstance(content, bytes) else content
     if str(path) == "-":
-        sys.stdout.buffer.writelines(parts)
+        for part in parts:
+            sys.stdout.buffer.write(part)
         sys.stdout.buffer.flush()
         return True
     try:
