@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import Final, Protocol
 
 import trio
@@ -29,6 +29,7 @@ from hive.node.network.fallback import FallbackDatagrams
 from hive.node.network.links import Link, Links, free_port_like
 from hive.node.network.presets import datagram_config, link_config, stream_config
 from hive.node.network.sockets import SOCKETS, BoundCarrier
+from hive.node.network.transports import Transports
 from hive.node.network.trust_lookup import TrustLookup
 from hive.node.orgs.server_dialler import ServerDialler
 from hive.node.peer_cache import OrgPeers, PeerCache, parsed
@@ -65,6 +66,7 @@ GOODBYE_S: Final = 1.5
 class NetworkServices:
     """The listener and the known addresses, available as `node.networking`."""
 
+    transports: Transports
     servers: Servers
     first_catch_up: FirstCatchUp
     listener: Listener
@@ -131,6 +133,7 @@ class Listener:
             await await_new_identity(node)
             return
         carriers: list[BoundCarrier] = []
+        online = ExitStack()  # it outlasts the tasks, which may still send as they end
         try:
             bind(carriers, node.settings, node.log)
             interfaces = Interfaces(carriers)
@@ -141,7 +144,7 @@ class Listener:
                 fixed = node.settings.tls_port
                 places = [(host, fixed or free_port_like(host, port)) for host, port in udp]
                 node.networking.addresses.serve(udp, await nursery.start(links.run, places))
-                driver.datagrams, driver.links = datagrams, links
+                online.enter_context(node.networking.transports.online(datagrams, links))
                 await node.networking.addresses.announce_changes(driver.ask)
                 await nursery.start(datagrams.run)
                 self.datagrams = datagrams
@@ -167,7 +170,8 @@ class Listener:
                 task_status.started()
                 await trio.sleep_forever()
         finally:
-            self.datagrams = driver.datagrams = driver.links = None
+            self.datagrams = None
+            online.close()
             for carrier in carriers:
                 carrier.close()
 

@@ -34,9 +34,6 @@ EXEMPT = {
     " so only a daemon builds it, after the migrations",
     "hive/node/pool/service.py: self.channel.nursery is set from outside": "it exists only while"
     " the pool runs, and the channel drops every frame without it",
-    "hive/node/listener.py: driver.datagrams is set from outside": "it exists only while the ports"
-    " are open, and the driver runs before and after that",
-    "hive/node/listener.py: driver.links is set from outside": "likewise; None means offline",
     "hive/api/admin/agents.py: node.settings is set from outside": "it names a home's first agent",
     "hive/node/monitoring/resources/search.py: node.indexer.pass_failure is set from outside": (
         "an error that has passed"

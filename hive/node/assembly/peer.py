@@ -17,6 +17,7 @@ from hive.node.identity.records import (
     peer_record,
 )
 from hive.node.memories.admission import may_reissue
+from hive.node.network.transports import Transports
 from hive.node.peer_settings import peer_config
 from hive.node.runtime.driver import Driver
 from hive.node.storage.row_epochs import RowEpochs
@@ -59,11 +60,13 @@ def build_peer(node: NodeParts) -> None:
 
 def build_driver(node: NodeParts) -> None:
     """Needs the search indexer."""
+    node.networking.transports = Transports()
     node.driver = Driver(
         node.peer,
         node.store,
         node.signers,
         node.indexer,
+        node.networking.transports,
         metrics=node.metrics,
         log=node.log,
         on_news=partial(_on_news, node),

@@ -15,6 +15,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hive.node import clocks
+from hive.node.network.transports import Transports
 from hive.node.reporting.logs import Log
 from hive.node.reporting.metrics import Metrics
 from hive.node.runtime.driver import QUEUE_COUNT_MAX, Driver
@@ -60,6 +61,7 @@ def driver_of(scene, handle=None):
         store,
         None,
         make_indexer(store, None),
+        Transports(),
         metrics=Metrics(),
         log=log,
         on_news=lambda news: None,
