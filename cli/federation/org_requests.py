@@ -148,6 +148,7 @@ def approve(
             done = _approve_with(client, keyring, found, which)
         else:
             vote = _vote_from(signature) if signature else ""
+            which["at"] = which["at"] if vote else at or ""  # the node votes on all equal requests
             done = client.call("org_approve", **which, vote=vote)
     report(session, done)
 
@@ -206,7 +207,7 @@ def report(session: Session, done: dict[str, Any]) -> None:
     if others:
         line = f"hive org approve {done['name']} --fingerprint {done['fingerprint']}"
         session.say(unbroken(f"Next, at {', '.join(others)}: {line}"))
-    elif (done["kind"], done["state"]) == ("root", "approved"):
+    elif (done["kind"], done["state"]) == ("root", "approved") and done.get("changed", True):
         session.say("Each holder that signed has a new root key: run `hive keys backup` there.")
 
 
@@ -270,14 +271,23 @@ def grant(
     required=True,
     help="How many must approve a decision.",
 )
-def holders(session: Session, names: tuple[str, ...], threshold: int) -> None:
+@click.option("--renew", is_flag=True, help="Replace the root keys even if the terms are the same.")
+@click.option(
+    "--collect",
+    is_flag=True,
+    help="Collect votes here too, if the node with an equal request does not act on them.",
+)
+def holders(session: Session, names: tuple[str, ...], **options: Any) -> None:
     """Change who holds the root, or renew it for 400 days.
 
     NAMES are all the future holders. In round 1, every new holder and a threshold of the present
     ones agree; in round 2, those present holders sign. Each runs this same command, or `hive org
     approve root`, when the output names it.
+
+    If the root has these holders and this threshold, and over 100 days left, the command does
+    nothing without --renew.
     """
-    report(session, session.call("org_holders", holders=list(names), threshold=threshold))
+    report(session, session.call("org_holders", holders=list(names), **options))
 
 
 @command("export", example="hive org export -o federation.root")

@@ -128,6 +128,9 @@ def propose(
 
     If there is no governance log, the only root holder's node starts one; in a terminal, it asks
     first. Every organisation in the federation can read the policy's text.
+
+    A policy that is in force with the same text and owners is not proposed again. With --approve,
+    equal pending proposals get your vote instead of a rival, so every owner can run this command.
     """
     if from_settings == (file is not None):
         raise click.UsageError("give either FILE or --from-settings")
@@ -348,6 +351,10 @@ def describe_action(action: dict[str, Any]) -> str:
         lines.append(f"not yet durable; to check again: hive policy pending {id}")
     elif action["epoch"]:
         lines.append(f"activated {moment(action['changed_at_ms'])}")
+    if action.get("changed") is False:
+        lines.append(
+            f"nothing changed: this policy was already {'approved' if version else 'proposed'}"
+        )
     lines += [action["note"]] if "note" in action else action.get("warnings", ())
     lines += [f"stored as {each}" for each in action.get("ids", ())]
     return "\n  ".join([*map(unbroken, lines), *_warnings(action.get("changes", {}))])

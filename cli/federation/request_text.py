@@ -33,6 +33,11 @@ def describe_request(request: _Request) -> str:
         return (
             f"{name} is invited until {moment(request['expires_ms'])}, and has not asked to join."
         )
+    if (request["kind"], state) == ("root", "approved") and request.get("changed") is False:
+        return (
+            f"The root is already held by {joined(request['holders'])}, with a threshold of "
+            f"{request['threshold']}. No key changed; --renew replaces the keys."
+        )
     purpose = _PURPOSES.get(request["kind"], "change {}").format(name)
     sentence = f"The request to {purpose} {_OUTCOMES.get(state) or unbroken(state)}"
     if "approvals_needed" in request:

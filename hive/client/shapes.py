@@ -821,6 +821,7 @@ class ActionView(results.Warned):
     waits_for_departed: NotRequired[list[str]]
     source: NotRequired[str]
     changes: NotRequired[Changes]
+    changed: NotRequired[bool]
     content: NotRequired[list[dict[str, Any]] | None]
     erases: NotRequired[list[Target]]
 

@@ -150,4 +150,5 @@ def test_a_founder_that_wrote_under_a_wrong_clock_resumes_as_the_voter(machines,
     for home in "ab":
         machines.until(home, "remember", "hello", *QUORUM)
     assert texts(machines, "a") == {"post-dated"}
-    assert machines.ask("a", "org", "holders", "acme", "--threshold", "1")["state"] == "approved"
+    renewed = machines.ask("a", "org", "holders", "acme", "--threshold", "1", "--renew")
+    assert renewed["state"] == "approved"

@@ -92,7 +92,7 @@ async def org_expel(
         await trio.to_thread.run_sync(node.store.apply, [put_page(page) for page in pages])
         warnings.append("keep this node running until the vote ends: only it has the seal's pages")
     done = await open_request(node, request)
-    return done | {"warnings": [*drafted["warnings"], *warnings]}
+    return done | {"warnings": [*drafted["warnings"], *warnings, *done.get("warnings", ())]}
 
 
 def _effects(node: Node, org: OrgRecord, reason: str) -> list[str]:

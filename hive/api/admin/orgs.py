@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Annotated, Final
@@ -11,6 +11,7 @@ from typing import Annotated, Final
 import trio
 
 from hive.api.admin.revocations import cut_off_count
+from hive.api.admin.root_terms import is_satisfied, require_no_renewal_wanted
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
@@ -49,6 +50,7 @@ from hive.memory.namespaces import COMMONS
 from hive.node import clocks
 from hive.node.captures.privacy import exposure_warnings
 from hive.node.clocks import now_ms
+from hive.node.concurrency.waiting import until
 from hive.node.home import require_org
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
 from hive.node.monitoring.federation.membership import departure_view
@@ -186,7 +188,7 @@ async def org_requests(call: Call, at: At = "", closed: bool = False) -> View:
 @operation(read_only=True, cost=Cost.ANSWER)
 async def org_request(call: Call, name: str, fingerprint: str = "", at: At = "") -> View:
     """Return one pending request with its proposal, for signing outside the node."""
-    located = await _find(call.node, name, fingerprint, at)
+    located = _oldest_first(await _find(call.node, name, fingerprint, at))[0]
     return {
         "request": _view(call.node, located),
         "terms": base64.b64encode(located.request.to_body()).decode(),
@@ -206,7 +208,8 @@ async def org_approve(
     node = call.node
     if not fingerprint:
         raise ConfigError("the fingerprint is empty", hint="ask the request's author for it")
-    located = await _find(node, name, fingerprint, at)
+    equal = _oldest_first(await _find(node, name, fingerprint, at))
+    located = equal[0]
     tally = _tally(node, located)
     terms = _view(node, located)
     if located.request.kind in (JOIN, GRANT) and name != node.identity.org_requests.ledger.org_name:
@@ -221,7 +224,11 @@ async def org_approve(
         after = await _send(node, located, replace(given, request=located.request.id))
         return _view(node, after)
     tally.require_voter(node.keyring)
-    return _view(node, await _approve(node, located))
+    counting, failures = await _approve_all(node, equal)
+    if not counting:
+        raise failures[0]
+    call.warnings += map(str, failures)
+    return _view(node, counting[0])
 
 
 @operation(destructive=True, cost=Cost.ANSWER)
@@ -235,7 +242,10 @@ async def org_reject(
     if not at and not fingerprint and await node.identity.org_requests.ledger.withdraw(name):
         await deliver_to_standbys(call, OrgRequests.name, "the invite may still work there")
         return {"name": name, "kind": JOIN, "state": "withdrawn", "reason": reason}
-    located = await _find(node, name, fingerprint, at)
+    located, *others = await _find(node, name, fingerprint, at)
+    if others and located.address:
+        hint = "choose one from `hive org requests` with --at"
+        raise StateError(f"{1 + len(others)} requests are named {name!r}", hint=hint)
     vote = Vote(request=located.request.id, reason=reason)
     located = await _send(node, located, vote, REJECTED)
     await deliver_to_standbys(call, OrgRequests.name)
@@ -273,29 +283,53 @@ async def org_grant(
         raise ConfigError(f"the new address of the server {name} is invalid", hint=hint)
     request = replace(ledger.draft(GRANT, name), card=rights.to_body())
     if rights.added_to(org) == org:
-        return _view(call.node, Located(replace(request, state=APPROVED), ledger.org_name))
+        return _in_force(call.node, request)
     return await open_request(call.node, request)
 
 
 @operation(destructive=True, cost=Cost.ANSWER)
-async def org_holders(call: Call, holders: Sequence[str], threshold: int) -> View:
-    """Ask for a new root with these holders, and approve if this node can."""
-    draft = call.node.identity.org_requests.ledger.draft(ROOT, ROOT)
-    return await open_request(
-        call.node, replace(draft, holders=tuple(sorted(holders)), threshold=threshold)
-    )
+async def org_holders(
+    call: Call,
+    holders: Sequence[str],
+    threshold: int,
+    renew: Annotated[bool, "Replace the root keys even if the terms stay the same."] = False,
+    collect: Annotated[bool, "Open a request here even if another node has an equal one."] = False,
+) -> View:
+    """Ask for a new root with these holders, and approve if this node can.
 
-
-async def check_request(node: Node, request: Request) -> tuple[Located | None, list[Located]]:
-    """Raises unless it may be opened. Returns a pending request with its terms, and all pending."""
-    ledger = node.identity.org_requests.ledger
-    _tally(node, Located(request, ledger.org_name))
-    fingerprint = fingerprint_of(request, ledger.founded)
+    If the root has these terms and over 100 days left, nothing happens and `changed` is false.
+    """
+    node, ledger = call.node, call.node.identity.org_requests.ledger
+    request = replace(ledger.draft(ROOT, ROOT), holders=tuple(sorted(holders)), threshold=threshold)
+    if renew or not is_satisfied(request, ledger.founded.root.record):
+        try:
+            return await open_request(node, request, collect=collect)
+        except StateError:
+            root = ledger.founded.root  # another holder may have just completed this change
+            if root.id == request.root or not is_satisfied(request, root.record):
+                raise
+            return _in_force(node, request)
     pending, _ = await _pending(node, "")
+    renewals = _with_terms_of(node, request, pending)
+    require_no_renewal_wanted(node, request, sorted({located.sponsor for located in renewals}))
+    return _in_force(node, request) | _rivals(node, request, pending)
+
+
+def _in_force(node: Node, request: Request) -> View:
+    """The answer to a request that asks for nothing new."""
+    sponsor = node.identity.org_requests.ledger.org_name
+    return _view(node, Located(replace(request, state=APPROVED), sponsor)) | {"changed": False}
+
+
+async def check_request(node: Node, request: Request) -> list[Located]:
+    """Raises unless the request may be opened. Returns all pending requests."""
+    _tally(node, Located(request, node.identity.org_requests.ledger.org_name))
+    pending, _ = await _pending(node, "")
+    equal = _with_terms_of(node, request, pending)
     for other in pending:
-        if _view(node, other).get("fingerprint") == fingerprint:
-            return other, pending
-        if request.kind == other.request.kind == EXPEL and request.name == other.request.name:
+        if other in equal or other.request.kind != request.kind:
+            continue
+        if request.kind == EXPEL and request.name == other.request.name and not equal:
             if not (shown := _view(node, other).get("fingerprint")):
                 continue  # an invalid request must not block this one
             raise StateError(
@@ -303,28 +337,88 @@ async def check_request(node: Node, request: Request) -> tuple[Located | None, l
                 hint=f"review it with `hive org requests`, then run `hive org approve "
                 f"{request.name} --fingerprint {shown}` or `hive org reject {request.name}`",
             )
-        if request.kind == other.request.kind == ROOT and not other.address:
+        if request.kind == ROOT and not other.address:
             hint = "finish it, or withdraw it with `hive org reject root`"
             raise StateError("another change of the root is pending", hint=hint)
-    return None, pending
+    return pending
 
 
-async def open_request(node: Node, request: Request) -> View:
-    """Opens a request, or continues a pending one with the same terms."""
-    ledger = node.identity.org_requests.ledger
-    located, pending = await check_request(node, request)
-    fingerprint = fingerprint_of(request, ledger.founded)
-    if located is None:
-        located = Located(request, ledger.org_name)
-        await ledger.open(request)
-    # Another node's request only warns: otherwise any member could block every change of the root.
+def _with_terms_of(node: Node, request: Request, pending: Sequence[Located]) -> list[Located]:
+    """The valid requests with the same terms, oldest first."""
+    fingerprint = fingerprint_of(request, node.identity.org_requests.ledger.founded)
+    same_kind = (located for located in pending if located.request.kind == request.kind)
+    return _oldest_first(
+        located for located in same_kind if _view(node, located).get("fingerprint") == fingerprint
+    )
+
+
+def _oldest_first(requests: Iterable[Located]) -> list[Located]:
+    """All holders vote in this order, so that the same request is the first to be approved."""
+    return sorted(requests, key=lambda located: (located.request.expires_ms, located.request.id))
+
+
+def _rivals(node: Node, request: Request, pending: Sequence[Located]) -> View:
+    """Another node's request only warns: otherwise any member could block every root change."""
+    fingerprint = fingerprint_of(request, node.identity.org_requests.ledger.founded)
     rivals = [
         {key: view[key] for key in ("sponsor", "holders", "threshold", "fingerprint")}
         for view in (_view(node, each) for each in pending if each.request.kind == ROOT)
         if request.kind == ROOT and view.get("fingerprint", fingerprint) != fingerprint
     ]
-    done = _view(node, await _approve(node, located))
-    return done | ({"competes_with": rivals} if rivals else {})
+    return {"competes_with": rivals} if rivals else {}
+
+
+async def open_request(node: Node, request: Request, *, collect: bool = False) -> View:
+    """Votes on every pending request with these terms. Opens one if none of them counts the vote.
+
+    It does not always open one, because two equal requests can both be approved, and one of the
+    two records is then void. With `collect`, it opens one unless this node has one.
+    """
+    ledger = node.identity.org_requests.ledger
+    pending = await check_request(node, request)
+    rivals = _rivals(node, request, pending)
+    equal = _with_terms_of(node, request, pending)
+    counting, failures = await _approve_all(node, equal)
+    is_approved = any(located.request.state == APPROVED for located in counting)
+    is_collected = any(not (collect and located.address) for located in counting)
+    if not (is_approved or is_collected):
+        await ledger.open(request)
+        counting = [await _approve(node, Located(request, ledger.org_name))]
+    done = _view(node, counting[0]) | rivals
+    done["changed"] = any(located not in equal for located in counting)
+    return done | ({"warnings": [str(error) for error in failures]} if failures else {})
+
+
+async def _approve_all(
+    node: Node, equal: Sequence[Located]
+) -> tuple[list[Located], list[HiveError]]:
+    """Votes on requests with equal terms, and stops at the first that is approved.
+
+    Returns that one alone, or else those that count the vote. The errors are those of other nodes.
+    """
+    counting: list[Located] = []
+    failures: list[HiveError] = []
+    for located in equal:
+        try:
+            after = await _approve(node, located)
+            if after.request.state == APPROVED:
+                return [after], failures
+            if located.address:
+                _require_counted(node, after)
+            counting.append(after)
+        except HiveError as error:
+            if not located.address:
+                raise
+            failures.append(error)
+    return counting, failures
+
+
+def _require_counted(node: Node, located: Located) -> None:
+    """Raises `StateError` if the collecting node dropped our vote, or withholds the result."""
+    tally = _tally(node, located)
+    if tally.is_approved or tally.voter(node.keyring) in tally.waiting_for:
+        hint = "run the command that makes the request, which opens one on this node"
+        raise StateError(f"{located.sponsor} does not act on the votes for its request", hint=hint)
 
 
 async def _approve(node: Node, located: Located) -> Located:
@@ -349,6 +443,10 @@ async def _send(node: Node, located: Located, vote: Vote, wanted: str = APPROVED
         raise StateError(f"the request is already {after.request.state}", hint=hint)
     if (after.request.kind, after.request.state) == (GRANT, APPROVED):
         await _take_up(node, after.request)
+    if (after.request.kind, after.request.state) == (ROOT, APPROVED):
+        # Until the new root arrives, repeating the command would open another request.
+        founded = node.identity.org_requests.ledger.founded
+        await until(lambda: founded.root.id != after.request.root, POLL_S, GOSSIP_WAIT_S)
     return after
 
 
@@ -390,7 +488,8 @@ async def _pending(node: Node, at: str) -> tuple[list[Located], list[str]]:
     return [located for located in distinct.values() if located.request.state == PENDING], silent
 
 
-async def _find(node: Node, name: str, fingerprint: str, at: str) -> Located:
+async def _find(node: Node, name: str, fingerprint: str, at: str) -> list[Located]:
+    """The pending requests with this name, which all have the same terms. Our own comes first."""
     pending, silent = await _pending(node, at)
     named = [each for each in pending if each.request.name == name]
     if not named:
@@ -409,10 +508,14 @@ async def _find(node: Node, name: str, fingerprint: str, at: str) -> Located:
             hint="compare it again. If it still differs, somebody else made this request: run "
             f"`hive org reject {name}`",
         )
-    if len(named) > 1 and (named[0].address or not fingerprint):
+    if fingerprint and len(named) > 1:
+        named = [each for each in named if "problem" not in _view(node, each)] or named
+    # A join is answered by the node that invited, so two of them are not interchangeable.
+    is_join = any(each.request.kind == JOIN for each in named)
+    if len(named) > 1 and (not fingerprint or (is_join and named[0].address)):
         hint = "choose one from `hive org requests` with --fingerprint or --at"
         raise StateError(f"{len(named)} requests are named {name!r}", hint=hint)
-    return named[0]
+    return named[:1] if is_join else named
 
 
 def _has_fingerprint(node: Node, located: Located, typed: str) -> bool:

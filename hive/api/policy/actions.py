@@ -99,6 +99,7 @@ class ActionView(Warned):
     waits_for_departed: NotRequired[list[str]]
     source: NotRequired[str]
     changes: NotRequired[Changes]
+    changed: NotRequired[Annotated[bool, "Whether `policy_propose` added a proposal or a vote."]]
     content: NotRequired[list[dict[str, Any]] | None]
     erases: NotRequired[list[Target]]
 
@@ -178,7 +179,11 @@ async def policy_approve(
     call: Call, id: ActionId, comment: Comment = "", wait_s: Wait = WAIT_S
 ) -> ActionView:
     """Sign an approval as the agent; without an agent, the operator signs for the organisation."""
-    action = await _vote(call, id, comment, approves=True)
+    return await outcome_of(call, await cast_vote(call, id, comment, approves=True), wait_s)
+
+
+async def outcome_of(call: Call, action: Action, wait_s: int) -> ActionView:
+    """Waits for an approved action to take effect, and shows it."""
     refreshed = partial(call.node.approvals.refreshed, action)
     await call.node.driver.progressed.until(
         lambda: refreshed().state not in ("prepared", "approved"), trio.current_time() + wait_s
@@ -210,7 +215,7 @@ def _remote_warnings(call: Call, action: Action, found: ActionView) -> Iterator[
 @operation(agents=True, tool="memory_pending_reject", cost=Cost.ANSWER)
 async def policy_reject(call: Call, id: ActionId, comment: Comment = "") -> ActionView:
     """Sign a rejection. The action is rejected once too few approvers are left."""
-    return view(call, await _vote(call, id, comment, approves=False))
+    return view(call, await cast_vote(call, id, comment, approves=False))
 
 
 @operation(agents=True, cost=Cost.ANSWER)
@@ -223,12 +228,10 @@ async def policy_withdraw(call: Call, id: ActionId) -> ActionView:
     return view(call, _find(call, id))
 
 
-async def _vote(call: Call, id: str, comment: str, *, approves: bool) -> Action:
+async def cast_vote(call: Call, id: str, comment: str, *, approves: bool) -> Action:
+    """Signs the caller's vote, and returns the action once the log has counted it."""
     node, comment = call.node, bounded_text("the comment", comment, COMMENT_BYTES_MAX)
-    if node.governance.is_enabled and node.networking.servers.by_name():
-        await refresh(call)  # a server relays the vote, but no read; the voters validate it
-    else:
-        await read_index(node)
+    await catch_up(call)
     action, chain = _find(call, id), signing_chain(call)
     await node.held_review.review()
     if (outcome := node.approvals.outcome(action.id)).is_dropped:
@@ -263,6 +266,15 @@ def signing_chain(call: Call) -> Chain:
             "--agent NAME`",
         )
     return chain
+
+
+async def catch_up(call: Call) -> None:
+    """Catches up with the log before a decision. Raises `QuorumNotMet` if no quorum answers."""
+    node = call.node
+    if node.governance.is_enabled and node.networking.servers.by_name():
+        await refresh(call)  # a server relays a vote, but no read; the voters validate it
+    else:
+        await read_index(node)
 
 
 async def refresh(call: Call) -> None:

@@ -11,10 +11,11 @@ from hive.api.governance import enable_solo, propose, require_protocol, solo_cha
 from hive.api.policy import actions
 from hive.api.policy.actions import WAIT_S, ActionView, Wait, concerns, refresh
 from hive.api.policy.changes import Changes, changes
-from hive.errors import ConfigError, NotPermitted
+from hive.api.policy.equal_proposals import approved_equal, pending_equals
+from hive.errors import ConfigError, NotPermitted, StateError
 from hive.memory.deltas.delta import ACTION_OF
 from hive.policy import dead_rules, document
-from hive.policy.actions import PROPOSE, Action, approver_of
+from hive.policy.actions import PROPOSE, Action, Party, Proposal, approver_of
 from hive.policy.decisions import DENY, Decision
 from hive.policy.model import ACTION_NAMES, AGENT_ACTIONS, AGGREGATE, Policy, PolicyError
 from hive.trust.capability import covers_namespace
@@ -140,7 +141,10 @@ async def policy_explain(
 async def policy_diff(call: Call, source: Source) -> Changes:
     """Check a policy as the voters would, and show what it would change."""
     await refresh(call)
-    return changes(call, _checked(call, source).proposal)
+    draft = _drafted(call, source)
+    if not approved_equal(call.node.approvals.actions(), draft):
+        _checked(call, draft)
+    return changes(call, draft)
 
 
 @operation(agents=True, cost=Cost.ANSWER)
@@ -150,28 +154,83 @@ async def policy_propose(
     approve: Annotated[bool, "Also sign the caller's approval."] = False,
     wait_s: Wait = WAIT_S,
 ) -> ActionView:
-    """Propose a policy. An agent may do so only where a current policy names it as an approver."""
+    """Propose a policy. An agent may do so only where a current policy names it as an approver.
+
+    A policy that is in force with the same text and owners is not proposed again. With `approve`,
+    the caller votes on every equal pending proposal, and makes its own only if there is none.
+    """
     await refresh(call)
-    action = _checked(call, source)
-    if approve or call.acts_as_agent:
-        _require_approver(call, action)
-    policy = document.parse(action.proposal.source)
-    changed = changes(call, action.proposal)
-    await enable_solo(call.node)
-    await require_protocol(call.node, policy.protocol)
-    await propose(call.node, PROPOSE, action.proposal.to_body())
-    found = actions.view(call, action)
-    if approve:
-        found = await actions.policy_approve(call, found["id"], wait_s=wait_s)
+    draft, approvals = _drafted(call, source), call.node.approvals
+    if approved_equal(approvals.actions(), draft):
+        await actions.catch_up(call)  # this node may lack a later version
+    changed = changes(call, draft)
+    if action := approved_equal(approvals.actions(), draft):
+        has_acted = False
+        changed["warnings"] = []
+    else:
+        action, has_acted = await _submit(call, draft, approve)
+    found = await actions.outcome_of(call, action, wait_s if approve else 0)
     found["changes"] = changed
-    call.warnings[:] = [each for each in call.warnings if each not in changed["warnings"]]
+    found["changed"] = has_acted
+    call.warnings[:] = [
+        each for each in dict.fromkeys(call.warnings) if each not in changed["warnings"]
+    ]
     return found
 
 
+async def _submit(call: Call, draft: Proposal, approve: bool) -> tuple[Action, bool]:
+    """Returns the action that is furthest along, and whether this call added to the log."""
+    _require_sound(call, draft)
+    voter = approver_of(actions.signing_chain(call)) if approve else None
+    if is_new := not (usable := _usable(call, draft, voter)):
+        action = call.node.approvals.check_proposal(draft)
+        if approve or call.acts_as_agent:
+            _require_approver(call, action)
+        await enable_solo(call.node)
+        await require_protocol(call.node, document.parse(draft.source).protocol)
+        await propose(call.node, PROPOSE, draft.to_body())
+        # Another owner may have proposed the same meanwhile.
+        usable = _usable(call, draft, voter) or [action]
+    unsigned = [each for each in usable if voter and all(v.party != voter for v in each.votes)]
+    approved = await _approve_all(call, draft, unsigned)
+    return approved or usable[0], is_new or bool(unsigned)
+
+
+def _usable(call: Call, draft: Proposal, voter: Party | None) -> list[Action]:
+    """The equal pending proposals that `voter` can approve or has approved.
+
+    Without a voter, only our organisation's count. So an owner can always make a proposal that no
+    other organisation can withdraw.
+    """
+    equal = pending_equals(call.node.approvals.actions(), draft, call.now_ms)
+    if voter is None:
+        return [action for action in equal if action.proposal.proposer == draft.proposer]
+    return [
+        action
+        for action in equal
+        if action.may_vote(voter)
+        if all(vote.approves for vote in action.votes if vote.party == voter)
+    ]
+
+
+async def _approve_all(call: Call, draft: Proposal, equal: list[Action]) -> Action | None:
+    """Votes until one of the proposals is approved, which makes the others stale. Returns it."""
+    approvals = call.node.approvals
+    for action in equal:
+        if approved_equal(approvals.actions(), draft):
+            break
+        try:
+            await actions.cast_vote(call, action.id.hex(), "", approves=True)
+        except StateError:
+            await actions.catch_up(call)
+            if not approved_equal(approvals.actions(), draft):  # by another owner's last vote
+                raise
+    return approved_equal(approvals.actions(), draft)
+
+
 async def check_proposal(call: Call, source: str) -> None:
-    """Raises what `policy_propose` with `approve` would before its first effect."""
-    action = _checked(call, source)
-    _require_approver(call, action)
+    """Raises what a new proposal with the caller's approval would before its first effect."""
+    _require_approver(call, _checked(call, _drafted(call, source)))
     await solo_charter(call.node)
 
 
@@ -192,11 +251,20 @@ async def policy_from_settings(call: Call) -> Sources:
     return {"sources": document.from_settings(residency, days)[::-1]}
 
 
-def _checked(call: Call, source: str) -> Action:
+def _drafted(call: Call, source: str) -> Proposal:
     proposal = call.node.approvals.draft_policy(source)
     if not concerns(call, proposal.namespace):
         hint = "see `hive capabilities`"
         raise NotPermitted(f"this agent has no rights in {proposal.namespace}", hint=hint)
+    return proposal
+
+
+def _checked(call: Call, proposal: Proposal) -> Action:
+    _require_sound(call, proposal)
+    return call.node.approvals.check_proposal(proposal)
+
+
+def _require_sound(call: Call, proposal: Proposal) -> None:
     policy = document.parse(proposal.source)
     _require_converted(call, policy)
     # A faulty rule that is already in force gets a warning, so that the rest can still be changed.
@@ -204,7 +272,6 @@ def _checked(call: Call, source: str) -> Action:
     dead_rules.require_none(
         policy, next((p for p in active if p.namespace == policy.namespace), None)
     )
-    return call.node.approvals.check_proposal(proposal)
 
 
 def _require_converted(call: Call, policy: Policy) -> None:

@@ -76,7 +76,7 @@ def test_membership_governance_and_maintenance_commands_work(hundred):
         "org grant org8 --nodes 100",
         "org expel org9 --yes --wait 1",
         "org revoke org10 --kind org --by holders --wait 1 -o org10.proposal",
-        "org holders acme --threshold 1",
+        "org holders acme --threshold 1 --renew",
         "org rotate issuer",
         "revoke second --reason retired --wait 1",
         "governance enable",

@@ -27,7 +27,7 @@ OVERDUE_LEFT_PERCENT: Final = 45
 """Renewal begins when half of a record's life is left. For a day's record, this is 72 min later."""
 REMEDIES: Final[Mapping[str, str]] = {
     RootRecord.LABEL: (
-        "The root holders must sign a successor: `hive org holders HOLDERS --threshold N`. "
+        "The root holders must sign a successor: `hive org holders HOLDERS --threshold N --renew`. "
         "Offline, each starts with `hive found succeed --dir DIR --federation FILE -o CARD`."
     ),
     OrgRecord.LABEL: (

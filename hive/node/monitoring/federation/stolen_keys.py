@@ -152,6 +152,8 @@ def _remove_holder(node: NodeParts, stolen: StolenNode, others: Sequence[str]) -
         holders = [*others, stolen.chain.org_name]
         threshold = threshold if stolen_root(node.trust, stolen) else len(others)
     command = shlex.join(["hive", "org", "holders", *holders, "--threshold", str(threshold)])
+    if len(holders) > len(others) and threshold == node.trust.root.record.threshold:
+        command += " --renew"
     return f"Each root holder runs `{command}`, which says whose turn is next."
 
 

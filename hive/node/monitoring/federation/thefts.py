@@ -148,6 +148,12 @@ def stolen_root(trust: TrustState, stolen: StolenNode) -> RootRecord | None:
     return then if had & in_use else None
 
 
+def has_stolen_root_key(trust: TrustState) -> bool:
+    """Whether the thief of any organisation's node can still sign for the root."""
+    orgs = {signed.record.inception for signed in orgs_of(trust)}
+    return any(stolen_root(trust, node) for org in orgs for node in stolen_nodes_of(trust, org))
+
+
 def has_valid_org_key(trust: TrustState, stolen: StolenNode) -> bool:
     """An organisation's own exit does not count, because its private namespaces go on working."""
     org = stolen.chain.org

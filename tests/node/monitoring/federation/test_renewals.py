@@ -37,7 +37,7 @@ def test_the_doctor_names_the_absent_root_holder_and_the_command(in_world):
         findings = (await world.call("acme-1", "doctor"))["findings"]
         (found,) = (each for each in findings if each["code"] == "root_ending")
         assert "no node with the root key of bell answers" in found["cause"]
-        command = "`hive org holders acme bell --threshold 1`"
+        command = "`hive org holders acme bell --threshold 1 --renew`"
         assert command in found["remedy"]
         assert command in str(await world.call("acme-1", "dashboard_expiries"))
         await world.call("acme-1", "org_holders", holders=["acme", "bell"], threshold=1)

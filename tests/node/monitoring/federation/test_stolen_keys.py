@@ -125,6 +125,7 @@ def test_the_other_root_holders_remove_a_stolen_root_key(cli):  # noqa: F811
     eventually(lambda: cli.nodes["bell"].trust.root.record.threshold == 2, "bell has the new root")
     steal_and_restore(cli, "bell")
     assert "root_key_stolen" in eventually(lambda: printed(cli, "acme"), "acme reports the theft")
+    cli.fails("acme", "org holders acme bell --threshold 2", 1, "--threshold 2 --renew")
     run = []
 
     def follow_doctor():
@@ -140,7 +141,7 @@ def test_the_other_root_holders_remove_a_stolen_root_key(cli):  # noqa: F811
 
     eventually(follow_doctor, "bell is no root holder")
     assert list(dict.fromkeys(run)) == [
-        "org holders acme bell --threshold 2",
+        "org holders acme bell --threshold 2 --renew",
         "org holders acme bell --threshold 1",
         "org holders acme --threshold 1",
     ]

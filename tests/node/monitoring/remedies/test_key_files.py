@@ -59,7 +59,7 @@ def test_a_restored_node_takes_its_rotated_keys_from_a_newer_backup(nodes):  # n
     nodes.start()
     nodes.ask("acme", f"keys backup old.keys {passphrase()}")
     nodes.ask("acme", "org rotate org")
-    nodes.ask("acme", "org holders acme --threshold 1")
+    nodes.ask("acme", "org holders acme --threshold 1 --renew")
     nodes.ask("acme", f"keys backup new.keys {passphrase()}")
     nodes.ask("acme", "backup monday")
     nodes.down("acme")
@@ -68,6 +68,7 @@ def test_a_restored_node_takes_its_rotated_keys_from_a_newer_backup(nodes):  # n
     nodes.ask("acme", "restore monday")
     nodes.up("acme")
 
+    nodes.fails("acme", "org holders acme --threshold 1", 1, "--threshold 1 --renew")
     for code in (Code.ORG_KEY_OUTDATED, Code.ROOT_KEY_OUTDATED):
         remedy = HomeRemedy("acme", code)
         nodes.down("acme")
@@ -76,7 +77,7 @@ def test_a_restored_node_takes_its_rotated_keys_from_a_newer_backup(nodes):  # n
         nodes.up("acme")
         remedy.clears()
     nodes.ask("acme", "org rotate org")
-    nodes.ask("acme", "org holders acme --threshold 1")
+    nodes.ask("acme", "org holders acme --threshold 1 --renew")
 
 
 @remedy_of(Code.STANDBY_KEY_MISSING, names=(FIRST, STANDBY))
