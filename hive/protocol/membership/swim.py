@@ -270,8 +270,16 @@ class Swim:
             cell.emit(MemberLeft(own.peer, own.incarnation))
 
     def _arm_gossip(self) -> None:
-        if self._gossip_at is None and (len(self._cell.queue) > 0 or self._is_leave_pending):
-            self._gossip_at = self._cell.now_us + self._cell.config.gossip_interval_us
+        """Schedules the next round. A lone node keeps its statements queued for the first member.
+
+        Its rounds send nothing, and only pace the peer's upkeep, so they are as rare as probes.
+        """
+        cell = self._cell
+        if len(cell.queue) == 0 and not self._is_leave_pending:
+            return
+        is_alone = len(cell.view) == 1 and not cell.is_leaving
+        interval_us = cell.config.probe_interval_us if is_alone else cell.config.gossip_interval_us
+        self._gossip_at = earliest(self._gossip_at, cell.now_us + interval_us)
 
     @property
     def _is_leave_pending(self) -> bool:

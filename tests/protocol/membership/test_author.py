@@ -39,3 +39,13 @@ def test_the_incarnation_after_a_restart_exceeds_all_earlier_refutations() -> No
     """The boot counter takes the high bits, which leaves room for 2^20 refutations."""
     earlier, later = 7 << 20, 8 << 20
     assert earlier + (1 << 20) - 1 < later
+
+
+def test_a_lone_node_wakes_as_rarely_as_it_would_probe() -> None:
+    lone = Lone((), LAN)
+    lone.tick_until(SECOND)
+    wakeups = []
+    while lone.now_us < 11 * SECOND:
+        wakeups.append(lone.swim.deadline)
+        lone.tick_until(wakeups[-1])
+    assert 10 <= len(wakeups) <= 12
