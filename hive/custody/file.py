@@ -14,7 +14,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from hive.custody import device
 from hive.custody.derived import SEEDS, SHARED_SEED, STANDBY_SEEDS, DerivedKeys, is_seed_list
@@ -72,14 +72,21 @@ def custody_of(key: Material) -> str:
     return FILE if isinstance(key, bytes) else key.uri
 
 
+class _KeyFile(NamedTuple):
+    content: bytes
+    series: KeySeries
+    held: dict[int, HeldKey]
+    """By position in the series, the keys that were derived from their seeds so far."""
+
+
 class FileKeyring:
     """An opened keyring; use `create_keyring` once and the constructor ever after."""
 
     def __init__(self, directory: Path, passphrase: Passphrase, entropy: Entropy) -> None:
         self._directory = directory
         self._entropy = entropy
-        self._decrypted: dict[str, tuple[bytes, KeySeries]] = {}
-        """By name, the bytes of the key file that was read last, and its keys."""
+        self._decrypted: dict[str, _KeyFile] = {}
+        """By name, the key file that was read last."""
         self.custody_class = passphrase.custody_class
         require_keyring(directory)
         require_private(directory, directory.stat())
@@ -177,18 +184,16 @@ class FileKeyring:
 
     def signer(self, name: str) -> StoredKey:
         """The present key."""
-        entry = self._read(name)
-        return self._signer(entry.algorithm, entry.keys[0])
+        return self._signer_at(self._read_file(name), 0)
 
     def next_signer(self, name: str) -> StoredKey:
         """The key that the next rotation reveals."""
-        entry = self._read(name)
-        return self._signer(entry.algorithm, entry.keys[1])
+        return self._signer_at(self._read_file(name), 1)
 
     def signers(self, name: str) -> list[StoredKey]:
         """The current, next and staged keys."""
-        entry = self._read(name)
-        return [self._signer(entry.algorithm, key) for key in entry.keys]
+        file = self._read_file(name)
+        return [self._signer_at(file, position) for position in range(len(file.series.keys))]
 
     def describe(self) -> list[dict[str, str]]:
         """The public facts about every key."""
@@ -216,6 +221,14 @@ class FileKeyring:
         if isinstance(key, bytes):
             return HeldKey(key_of(algorithm, key), self.custody_class)
         return DeviceSigner(key, self._directory)
+
+    def _signer_at(self, file: _KeyFile, position: int) -> StoredKey:
+        if position in file.held:
+            return file.held[position]
+        signer = self._signer(file.series.algorithm, file.series.keys[position])
+        if isinstance(signer, HeldKey):
+            file.held[position] = signer
+        return signer
 
     def stage(self, name: str, seed: Material) -> PublicKey:
         """Keeps the key after the next one, durably, and gives it; staged once, it stays."""
@@ -345,16 +358,19 @@ class FileKeyring:
         self._decrypted.pop(entry.name, None)  # a rotation leaves no former key in memory
 
     def _read(self, name: str) -> KeySeries:
+        return self._read_file(name).series
+
+    def _read_file(self, name: str) -> _KeyFile:
         """Reads the file each time, but decrypts it only if its bytes have changed."""
         path = self._path(name)
         known = self._decrypted.pop(name, None)
         if not path.exists():
             raise missing(name, self.names())
         content = read_private(path)
-        if known is None or known[0] != content:
-            known = content, self._decrypt(name, path, content)
+        if known is None or known.content != content:
+            known = _KeyFile(content, self._decrypt(name, path, content), {})
         self._decrypted[name] = known
-        return known[1]
+        return known
 
     def _decrypt(self, name: str, path: Path, content: bytes) -> KeySeries:
         sealed = parse_file(path, content)
