@@ -22,6 +22,7 @@ from tests.support.architecture.source_tree import PRODUCT, sources
 ROOT = Path(__file__).parents[2]
 FLAG = re.compile(r"(?<![\w-])--[a-z][a-z-]*[a-z]\b")
 COMMAND_FILE = r"cli/(?!demo/|mcp/|simulation/).*\.py"
+NAMING_NODES = (ast.Name, ast.arg, ast.Constant, ast.FunctionDef, ast.AsyncFunctionDef)
 SETTINGS = {each.name for each in fields(NodeConfig)}
 SETTINGS_OF_OTHER_PROGRAMS = {"synchronous_standby_names"}
 
@@ -114,9 +115,7 @@ def hints(node: ast.AST) -> list[ast.AST]:
 def test_every_hint_names_what_exists() -> None:
     shipped, identifiers, unknown = sources(*PRODUCT), set(SETTINGS_OF_OTHER_PROGRAMS), []
     for node in (node for source in shipped for node in source.nodes):
-        if isinstance(
-            node, ast.Name | ast.arg | ast.Constant | ast.FunctionDef | ast.AsyncFunctionDef
-        ):
+        if isinstance(node, NAMING_NODES):
             identifiers.add(getattr(node, node._fields[0]))
     for source in shipped:
         found = []

@@ -40,7 +40,9 @@ def start(stack, folder, *command, **options):
 
 
 def succeeds(line):
-    return subprocess.run(line.split(), capture_output=True, timeout=120).returncode == 0
+    """Runs a system tool. Some are scripts of the system's Python, which may lack mimalloc."""
+    command = ["env", "-u", "PYTHONMALLOC", *line.split()]
+    return subprocess.run(command, capture_output=True, timeout=120).returncode == 0
 
 
 @contextmanager
