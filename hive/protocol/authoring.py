@@ -35,6 +35,7 @@ from hive.memory.reissue import origins_in
 from hive.policy.decisions import APPROVAL, DENY
 from hive.protocol import refusals
 from hive.protocol.commands import (
+    AdmitGroup,
     Answer,
     Author,
     Authored,
@@ -120,6 +121,7 @@ class _Request:
     unconfirmed: list[_Batch] = field(default_factory=list)
     """The batches that could not be acknowledged when they were stored."""
     is_reissue: bool = False
+    joins_group: bool = False
     presigned: tuple[Unsigned, bytes] | None = None
     fence: Callable[[int], bool] | None = None
     stage: Stage | None = None
@@ -149,7 +151,7 @@ class Authoring(Component):
     """
 
     sees_all_stores = True
-    commands = (Author, ReleaseBatch)
+    commands = (Author, AdmitGroup, ReleaseBatch)
 
     def __init__(
         self,
@@ -244,6 +246,8 @@ class Authoring(Component):
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         """Queues a command's drafts, or declines it at once if it cannot succeed."""
+        if isinstance(command, AdmitGroup):
+            return [Reply(request, Done()), *self._dispatch(self._ingress.admit_group(now), now)]
         if isinstance(command, ReleaseBatch):
             outputs = self._ingress.release_own(command.token, command.refusal, now)
             return [Reply(request, Done()), *self._dispatch(outputs, now)]
@@ -255,6 +259,7 @@ class Authoring(Component):
         queued = _Request(
             request,
             deque(command.drafts),
+            joins_group=command.joins_group,
             presigned=command.presigned,
             fence=command.fence,
             stage=command.stage,
@@ -498,7 +503,9 @@ class Authoring(Component):
         if not signature:
             refusal = Refusal(refusals.LEAF_NOT_VALID, "signing with the agent's key failed")
             return self.concluded(OwnConcluded(batch, batch, (), (refusal,)), now)
-        outputs = self._ingress.arrive_own(sign_off(unsigned, signature), batch, now, job.stage)
+        runs = sign_off(unsigned, signature)
+        joins_group = all(request.joins_group for request in job.requests)
+        outputs = self._ingress.arrive_own(runs, batch, now, job.stage, joins_group=joins_group)
         return self._dispatch(outputs, now)
 
     def concluded(self, outcome: OwnConcluded, now: Now) -> Effects:

@@ -54,6 +54,13 @@ class Author(Command):
     is_allowed: bool = False
     """The caller has just found that the policy allows every draft without approval, so `Authoring`
     need not look for the request to refuse. Ingress checks every delta either way."""
+    joins_group: bool = False
+    """Once signed, the write waits for `AdmitGroup`, so that others can share its batch."""
+
+
+@dataclass(frozen=True, slots=True)
+class AdmitGroup(Command):
+    """Passes the signed writes that have joined a group to ingress; answered by `Done`."""
 
 
 @dataclass(frozen=True, slots=True)

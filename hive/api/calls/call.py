@@ -55,6 +55,7 @@ from hive.node.memories.admission import IMPLICIT, Naming, is_denial, is_erasure
 from hive.node.monitoring.refused_writes import agent_remedy
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
+from hive.node.runtime.driver import BULK_COUNT
 from hive.node.standbys.kinds.default_namespaces import Default, may_write_in
 from hive.node.storage.log_recency import LogRecency
 from hive.node.storage.memory_reader import MemoryReader
@@ -839,7 +840,10 @@ class Call:
     async def _write(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:
         await require_storable(self, namespace, drafts)
         is_allowed = self._allowed == (namespace, drafts) and not self.caller.preparation
-        command = Author(self.agent, namespace, tuple(drafts), is_allowed=is_allowed)
+        joins_group = self._joins_group(drafts)
+        command = Author(
+            self.agent, namespace, tuple(drafts), is_allowed=is_allowed, joins_group=joins_group
+        )
         if preparation := self.caller.preparation:
             head = preparation.heads.get(namespace)
             batches = self.node.writes.prepare(command, head)
@@ -873,6 +877,16 @@ class Call:
         self.stored += answer.ids
         self._destinations.add(namespace)
         return answer.ids
+
+    def _joins_group(self, drafts: Sequence[Draft]) -> bool:
+        """Whether a write should wait for concurrent ones. A forget never does, and neither does a
+        write under the lock that a forget needs."""
+        if len(drafts) > BULK_COUNT or not self.node.driver.is_grouping:
+            return False
+        editing = self.shared.editing
+        if editing.locked() and editing.statistics().owner is trio.lowlevel.current_task():
+            return False
+        return Kind.FORGET not in [draft.kind for draft in drafts]
 
     async def _author(self, command: Author) -> Answer:
         """Submits a write, and notes what a refusal has left stored.
@@ -910,8 +924,11 @@ class Call:
             for kind in dict.fromkeys(each.kind for each in drafts_of(batch)):
                 require_repeatable(self, namespace, [kind])
         else:
-            command = Author(self.agent, namespace, drafts_of(batch), (batch, signature))
-            await require_storable(self, namespace, command.drafts)
+            drafts = drafts_of(batch)
+            await require_storable(self, namespace, drafts)
+            joins_group = self._joins_group(drafts)
+            signed = (batch, signature)
+            command = Author(self.agent, namespace, drafts, signed, joins_group=joins_group)
             if isinstance(answer := await self._author(command), Declined):
                 raise refused(Declined(with_nodes(self.node, answer.refusal, namespace)))
         self.stored += batch.ids

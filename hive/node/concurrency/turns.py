@@ -161,6 +161,12 @@ def current() -> Turn | None:
     return turn if turn and turn.task is trio.lowlevel.current_task() else None
 
 
+def is_write_next() -> bool:
+    """Whether a short write call is about to start, after this task's call or beside it."""
+    turn = _CURRENT.get()
+    return turn is not None and turn.queue.starting_write_count > 0
+
+
 @contextmanager
 def waiting() -> Iterator[None]:
     """Lets other calls run during the block. It may be nested, and used outside a call."""
@@ -186,6 +192,8 @@ class CallQueue:
     def __init__(self, width: int) -> None:
         """`width` is the number of calls that can usefully run at once."""
         self.queued_count = 0
+        self.starting_write_count = 0
+        """The writes that wait in `take` and are expected to be short."""
         self.overload = OverloadDetector()
         self._width = width
         self._lanes: BoundedMap[LaneKey, _Lane] = BoundedMap(LANE_COUNT_MAX)
@@ -219,7 +227,12 @@ class CallQueue:
             if key.kind == "read" and (self._running or self._backlogged):
                 self._note_reader(lane)
         turn = Turn(self, lane, operation, patience)
-        await self._await_start(turn)
+        is_short_write = key.kind == "write" and self._cost_s(turn) <= SHORT_S
+        self.starting_write_count += is_short_write
+        try:
+            await self._await_start(turn)
+        finally:
+            self.starting_write_count -= is_short_write
         _CURRENT.set(turn)
         return turn
 

@@ -4,8 +4,9 @@ The writer thread alone groups batches only while the disk is slower than Python
 the store hold its batches while more are likely to follow, as with PostgreSQL's `commit_delay`.
 Each batch keeps its own outcome, and nothing is acknowledged before it is synced.
 
-A lone client never waits, and a holder waits only while it has frames to process. The limits for
-concurrent writers are in `scheduling`. If the commit fails, each batch is retried alone.
+A commit waits only while the peer has events to process, and never if a lone client waits for it.
+Concurrent small writes are one batch already (see `write_group`). If the commit fails, each batch
+is retried alone.
 
 A commit rewrites about 20 tree pages whatever its size, so bulk batches form larger groups.
 """
@@ -22,7 +23,7 @@ from hive.store.memory_store import Done
 from hive.wire.clock import MILLISECOND_US
 
 HOLD_US_MAX: Final = 40 * MILLISECOND_US
-"""The longest wait of a group, unless many clients are writing."""
+"""The longest wait of a group, unless frames have a backlog."""
 GROUP_SIZE_MAX: Final = 64
 """A group is committed once it has this many deltas or batches, apart from bulk batches."""
 BULK_BATCH_SIZE: Final = 48
@@ -47,7 +48,7 @@ class WritableStore(StoreReader, Protocol):
 
 class _Group:
     def __init__(self, now_us: int) -> None:
-        self.opened_at_us = self.grown_at_us = now_us
+        self.opened_at_us = now_us
         self.batch_count = 0
         self.size = 0
         """The deltas of all but the bulk batches."""
@@ -77,7 +78,6 @@ class GroupCommit:
             group.bulk_size += count
         else:
             group.size += count or 1
-        group.grown_at_us = now_us
 
         def finished(error: HiveError | None) -> None:
             self._finished.append((done, error))
@@ -89,20 +89,16 @@ class GroupCommit:
         if group.size >= GROUP_SIZE_MAX or group.bulk_size >= BULK_GROUP_SIZE_MAX:
             self.release()
 
-    def release_if_due(
-        self, now_us: int, *, has_backlog: bool, quiet_us: int, hold_us: int
-    ) -> int | None:
+    def release_if_due(self, now_us: int, *, has_backlog: bool, hold_us: int) -> int | None:
         """Commits the open group, or returns the time at which to ask again.
 
-        Without a backlog of events, the group waits `quiet_us` for its next batch. It never
-        waits longer than `hold_us` in all, unless it has only bulk batches.
+        It waits only during a backlog of events, and no longer than `hold_us` in all, unless it has
+        only bulk batches.
         """
         if (group := self._open) is None:
             return None
         due_us = group.opened_at_us + (hold_us if group.size else max(hold_us, BULK_HOLD_US_MAX))
-        if not has_backlog:
-            due_us = min(due_us, group.grown_at_us + quiet_us)
-        if due_us > now_us:
+        if has_backlog and due_us > now_us:
             return due_us
         self.release()
         return None

@@ -349,6 +349,11 @@ class Inbox:
                 del turns[group]
         return waiting
 
+    @property
+    def has_local(self) -> bool:
+        """True if a command, or a result from the node's keys or disk, is queued."""
+        return bool(self._local)
+
     def has_frames_of(self, sender: PeerId) -> bool:
         """True if the sender's stream has queued events. Relayed deltas do not count."""
         kinds = (_Kind.STREAM, *_OF_CONSENSUS, *_NOT_OVERTAKEN)

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from typing import Final, TypeAlias
 
-from hive.node.runtime.group_commit import HOLD_US_MAX
 from hive.wire.clock import MILLISECOND_US
 
 Flow: TypeAlias = tuple[bytes, bytes]
@@ -40,11 +39,6 @@ LATELY_US: Final = 100 * MILLISECOND_US
 """Indexing yields for this long after a reply, because its steps cannot be interrupted."""
 CONCURRENT_COUNT: Final = 4
 """With this many writes in progress, and for `LATELY_US` afterwards, writes wait for each other."""
-QUIET_US_MIN: Final = 2 * MILLISECOND_US
-QUIET_US_MAX: Final = 40 * MILLISECOND_US
-QUIET_US_PER_WRITE: Final = 2 * MILLISECOND_US
-HOLD_US_PER_WRITE: Final = 10 * MILLISECOND_US
-HOLD_US_LONGEST: Final = 250 * MILLISECOND_US
 RECEIPTS_PER_WRITE: Final = 3
 RECEIPT_COUNT_MAX: Final = 256
 
@@ -57,7 +51,9 @@ class Scheduler:
         self._answered_at_us = -LATELY_US
         self._pauses: dict[Flow, int] = {}
         self._kept_until_us = 0
-        self._write_count = self._receipt_count = 0
+        self.write_count = 0
+        """The writes that wait for their commit or their storage receipts."""
+        self._receipt_count = 0
         self._concurrent_until_us = 0
 
     @property
@@ -67,27 +63,18 @@ class Scheduler:
 
     def count_writes(self, change: int, now_us: int) -> None:
         """A write starts (1) or stops (-1) waiting for its commit or its storage receipts."""
-        self._write_count += change
-        if self._write_count >= CONCURRENT_COUNT:
+        self.write_count += change
+        if self.write_count >= CONCURRENT_COUNT:
             self._concurrent_until_us = now_us + LATELY_US
 
     def is_concurrent(self, now_us: int) -> bool:
         """Whether several clients are writing."""
-        return self._write_count >= CONCURRENT_COUNT or now_us < self._concurrent_until_us
-
-    def quiet_us(self, now_us: int) -> int:
-        """How long a commit waits for another client's write. It grows with the number of clients
-        that are about to get their storage receipts. A lone client does not wait."""
-        if not self.is_concurrent(now_us):
-            return 0
-        replicating_count = self._write_count - self._waiting_count
-        return min(max(QUIET_US_MIN, replicating_count * QUIET_US_PER_WRITE), QUIET_US_MAX)
+        return self.write_count >= CONCURRENT_COUNT or now_us < self._concurrent_until_us
 
     @property
-    def hold_us(self) -> int:
-        """The longest that a commit waits while its group grows. It follows the number of writes in
-        progress, as does the time that each of them spends queueing anyway."""
-        return min(max(HOLD_US_MAX, self._write_count * HOLD_US_PER_WRITE), HOLD_US_LONGEST)
+    def replicating_count(self) -> int:
+        """About how many of the writes wait for storage receipts."""
+        return self.write_count - self._waiting_count
 
     def begin(self) -> None:
         """A local request has started."""

@@ -1,8 +1,9 @@
 """Takes local authors' runs from signature to admission receipt.
 
 After steps 0–12 the node signs one receipt for everything that passed, runs step 13 and stores the
-result. While `BATCHES_MAX` batches are in progress, further writes share the next batch and its
-receipt.
+result. Writes share a batch and its receipt if they are queued together: because they have joined a
+group, which the driver ends, or because `BATCHES_MAX` batches are in progress. A write outside the
+group goes ahead of it.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import field
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
@@ -75,25 +76,27 @@ class LocalQueue:
     def next(self) -> list[tuple[Token, Sequence[Run]]]:
         """Removes and returns the submissions that share the next batch, at least one."""
         selected = [self._parties.popleft()]
-        count = _single_count(selected[0][1])
-        while count and self._parties:
+        count = len(selected[0][1])
+        while self._parties:
             runs = self._parties[0][1]
-            more = _single_count(runs)
-            if not more or count + more > BATCH_COUNT_MAX:
-                break
-            if _terms(runs) != _terms(selected[0][1]):
-                break
-            one, other = runs[0].first.namespace, selected[0][1][0].first.namespace
-            if one != other and not (self.may_cite(one, other) and self.may_cite(other, one)):
+            count += len(runs)
+            if count > BATCH_COUNT_MAX or not self.may_share(selected[0][1], runs):
                 break
             selected.append(self._parties.popleft())
-            count += more
         return selected
 
+    def may_share(self, first: Sequence[Run], runs: Sequence[Run]) -> bool:
+        """Whether `runs` may join the batch that `first` begins, if it has room."""
+        if not (_are_single(first) and _are_single(runs)) or _terms(runs) != _terms(first):
+            return False
+        one = runs[0].first.namespace
+        other = first[0].first.namespace
+        return one == other or (self.may_cite(one, other) and self.may_cite(other, one))
 
-def _single_count(runs: Sequence[Run]) -> int:
-    """The number of runs if each is a single delta, and otherwise 0."""
-    return len(runs) if all(run.count == 1 for run in runs) else 0
+
+def _are_single(runs: Sequence[Run]) -> bool:
+    """Whether each run is a single delta."""
+    return all(run.count == 1 for run in runs)
 
 
 def _terms(runs: Sequence[Run]) -> tuple[tuple[int, ...], int, tuple[str, ...]]:
@@ -111,13 +114,41 @@ class LocalBatches:
         self._next_token = next_token
         self._queue = LocalQueue(ingress.view.access.holders.may_cite)
         self._stages: dict[Token, Stage | None] = {}
-        """For the runs in the queue."""
+        """For the runs in the queue and in the group."""
+        self.group: list[tuple[Token, Sequence[Run]]] = []
+        """The runs that wait for `queue_group`. A log has at most one submission in ingress."""
         self.batches: list[IngressBatch] = []
 
-    def add(self, runs: Sequence[Run], token: Token, stage: Stage | None = None) -> None:
+    def add(
+        self, runs: Sequence[Run], token: Token, stage: Stage | None, *, joins_group: bool
+    ) -> None:
         """Queues runs of one log. `token` identifies them in `OwnConcluded`."""
-        self._queue.add(token, runs)
         self._stages[token] = stage
+        if joins_group:
+            self.group.append((token, runs))
+        else:
+            self._queue.add(token, runs)
+
+    def queue_group(self) -> None:
+        """Queues the group. Writes that may share a receipt go together, unless that would change
+        the order of an author's writes."""
+        sets: list[list[tuple[Token, Sequence[Run]]]] = []
+        latest: dict[bytes, int] = {}
+        for token, runs in self.group:
+            author = runs[0].first.author
+            fitting = (
+                at
+                for at in range(latest.get(author, 0), len(sets))
+                if self._queue.may_share(sets[at][0][1], runs)
+            )
+            at = next(fitting, len(sets))
+            if at == len(sets):
+                sets.append([])
+            sets[at].append((token, runs))
+            latest[author] = at
+        self.group = []
+        for token, runs in chain.from_iterable(sets):
+            self._queue.add(token, runs)
 
     @property
     def can_begin(self) -> bool:

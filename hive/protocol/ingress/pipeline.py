@@ -160,10 +160,29 @@ class IngressPipeline:
         return self._view.freshness.is_fresh(now) or self._view.may_write_stale(namespace, now)
 
     def arrive_own(
-        self, runs: Sequence[Run], token: Token, now: Now, stage: Stage | None
+        self,
+        runs: Sequence[Run],
+        token: Token,
+        now: Now,
+        stage: Stage | None,
+        *,
+        joins_group: bool = False,
     ) -> list[Output]:
-        """Submits local runs. The result is an `OwnConcluded` with this token."""
-        self._own.add(runs, token, stage)
+        """Submits local runs. The result is an `OwnConcluded` with this token.
+
+        With `joins_group`, they wait for `admit_group`.
+        """
+        self._own.add(runs, token, stage, joins_group=joins_group)
+        return [] if joins_group else self._drain(now)
+
+    @property
+    def has_group(self) -> bool:
+        """Whether local runs wait for `admit_group`."""
+        return bool(self._own.group)
+
+    def admit_group(self, now: Now) -> list[Output]:
+        """Starts the batches of the local runs that have joined a group."""
+        self._own.queue_group()
         return self._drain(now)
 
     def release_own(self, token: Token, refusal: Refusal | None, now: Now) -> list[Output]:

@@ -6,7 +6,6 @@ import trio.testing
 
 from hive.node.runtime import group_commit
 from hive.node.runtime.group_commit import GROUP_SIZE_MAX, HOLD_US_MAX, GroupCommit
-from hive.node.runtime.scheduling import HOLD_US_LONGEST, QUIET_US_MAX, Scheduler
 from tests.support.store.row_counts import counting_rows
 
 
@@ -15,27 +14,14 @@ def test_a_group_is_bounded_in_time_and_size():
     commits = GroupCommit(store, Mock())
     submit = partial(commits.submit, (), Mock())
     submit(0)
-    assert commits.release_if_due(0, has_backlog=False, quiet_us=5, hold_us=HOLD_US_MAX) == 5
-    assert commits.release_if_due(0, has_backlog=False, quiet_us=0, hold_us=HOLD_US_MAX) is None
+    assert commits.release_if_due(0, has_backlog=True, hold_us=HOLD_US_MAX) == HOLD_US_MAX
+    assert commits.release_if_due(0, has_backlog=False, hold_us=HOLD_US_MAX) is None
     submit(0)
     submit(HOLD_US_MAX)
-    assert (
-        commits.release_if_due(HOLD_US_MAX, has_backlog=True, quiet_us=5, hold_us=HOLD_US_MAX)
-        is None
-    )
+    assert commits.release_if_due(HOLD_US_MAX, has_backlog=True, hold_us=HOLD_US_MAX) is None
     for _ in range(GROUP_SIZE_MAX):
         submit(0)
     assert store.hold.call_count == store.release.call_count == 3
-
-
-def test_a_commit_waits_longer_for_more_writers_but_not_without_bound():
-    scheduler = Scheduler()
-    scheduler.count_writes(1, 0)
-    assert (scheduler.quiet_us(0), scheduler.hold_us) == (0, HOLD_US_MAX)
-    scheduler.count_writes(15, 0)
-    assert HOLD_US_MAX < scheduler.hold_us < HOLD_US_LONGEST
-    scheduler.count_writes(1_000, 0)
-    assert (scheduler.quiet_us(0), scheduler.hold_us) == (QUIET_US_MAX, HOLD_US_LONGEST)
 
 
 @pytest.mark.integration
@@ -71,7 +57,7 @@ def test_a_bulk_write_shares_commits_and_later_calls_read_few_rows(in_world, mon
 @pytest.mark.integration
 def test_a_small_write_does_not_wait_for_a_bulk_group():
     commits = group_commit.GroupCommit(Mock(), Mock())
-    due_us = partial(commits.release_if_due, 0, has_backlog=True, quiet_us=0, hold_us=HOLD_US_MAX)
+    due_us = partial(commits.release_if_due, 0, has_backlog=True, hold_us=HOLD_US_MAX)
     commits.submit([Mock()] * 64, Mock(), 0)
     assert due_us() == group_commit.BULK_HOLD_US_MAX
     commits.submit([Mock()], Mock(), 0)
