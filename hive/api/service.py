@@ -97,19 +97,28 @@ _AGENT_POSITION: Final = {
 """The methods that accept `agent` as a positional argument, and where."""
 
 
+class ApiState:
+    """What all `Api` objects of one node share. The first of them builds it."""
+
+    def __init__(self, api: Api) -> None:
+        node = api.node
+        self.calls = SharedState(node)
+        self.router: Router | None = None
+        if node.pool:
+            from hive.api.pool import router
+
+            self.router = router.Router(api, node.pool)
+
+
 class Api:
     """The operations of one node. Each is also a method that calls it as the operator."""
 
     def __init__(self, node: Node) -> None:
         self.node = node
-        if not isinstance(node.api_state, SharedState):
-            node.api_state = SharedState(node)
-        self._shared: SharedState = node.api_state
-        self.router: Router | None = None
-        if node.pool:
-            from hive.api.pool.router import router_of
-
-            self.router = router_of(self, node.pool)
+        if not isinstance(node.api_state, ApiState):
+            node.api_state = ApiState(self)
+        self._shared: SharedState = node.api_state.calls
+        self.router: Router | None = node.api_state.router
 
     def authenticate(self, token: str) -> Caller:
         """The agent that a bearer token names; raises `Unauthenticated`."""

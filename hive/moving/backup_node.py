@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from functools import partial
 from io import StringIO
 from pathlib import Path
 
@@ -62,7 +63,7 @@ async def backup_node(backup: Path, scratch: Path) -> AsyncIterator[Node]:
     log = Log(StringIO(), "error")  # it would report the missing keys
     settings, keyring = await trio.to_thread.run_sync(_copy, backup, home)
     with await trio.to_thread.run_sync(home.open_store, settings) as store:
-        async with driven(_BackupNode(home, settings, keyring, store, log)) as node:
+        async with driven(partial(_BackupNode, home, settings, keyring, store, log)) as node:
             await migrate(node)
             node.relocator.start()
             yield node

@@ -405,7 +405,7 @@ def test_a_move_leaves_a_hidden_memory_behind(in_world):
     async def scenario(world):
         id = bytes.fromhex(await remember(world, SECRET))
         node = world.node(ACME)
-        call = Call(node, node.api_state, service.OPERATOR, None, read_only=True)
+        call = Call(node, node.api_state.calls, service.OPERATOR, None, read_only=True)
         assert (await read_own_entries(call)).erased == set()
         node.peer.core.hidden.add(id)
         assert (await read_own_entries(call)).erased == {id}

@@ -25,15 +25,9 @@ PLAIN_TYPES = ("bool", "bytes", "float", "int", "str", "MonotonicUs")
 EXEMPT = {
     "hive/node/concurrency/sqlite_file.py: weakref.finalize(self, _close_all, connections).atexit"
     " is set from outside": "an option of the standard library",
-    "hive/api/reach/evidence.py: gathering.takes_headers is set from outside": "a flag of one call",
     "hive/api/read_gate.py: call.may_repeat is set from outside": "a flag of one call",
-    "hive/api/service.py: node.api_state is set from outside": "caches that the node never reads",
-    "hive/api/pool/router.py: pool.router is set from outside": "likewise, a cache of the API",
-    "hive/node/node.py: node.nursery is set from outside": "it exists only while the node runs",
-    "hive/node/node.py: node.pool is set from outside": "it opens its table and reads the store,"
-    " so only a daemon builds it, after the migrations",
-    "hive/node/pool/service.py: self.channel.nursery is set from outside": "it exists only while"
-    " the pool runs, and the channel drops every frame without it",
+    "hive/api/service.py: node.api_state is set from outside": "the API's own state, which"
+    " the node never reads and, as the lower layer, cannot build",
     "hive/api/admin/agents.py: node.settings is set from outside": "it names a home's first agent",
     "hive/node/monitoring/resources/search.py: node.indexer.pass_failure is set from outside": (
         "an error that has passed"
@@ -43,7 +37,6 @@ EXEMPT = {
     ),
     "hive/protocol/gc/collection.py: retention.cited is set from outside": "the data of one pass",
     "hive/protocol/gc/collection.py: self._retention.cited is set from outside": "likewise",
-    "hive/protocol/discovery/lookup.py: path.open_max is set from outside": "a number",
 }
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 

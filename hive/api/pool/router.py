@@ -60,12 +60,6 @@ def _is_repeatable(operation: Operation, request: Request) -> bool:
     return operation.read_only or bool(request.idempotency_key)
 
 
-def router_of(api: LocalApi, pool: Pool) -> Router:
-    if not isinstance(pool.router, Router):
-        pool.router = Router(api, pool)
-    return pool.router
-
-
 class Router:
     def __init__(self, api: LocalApi, pool: Pool) -> None:
         self._api = api

@@ -42,7 +42,7 @@ class RemoteEvidence:
     ) -> None:
         """With `is_brief`, holders send only the versions that decide a memory's state."""
         self._flags = [(BRIEF, "")] if is_brief else []
-        gathering.takes_headers = is_brief
+        self._is_brief = is_brief
         self._call, self._gathering, self._scope, self._now_ms = call, gathering, scope, now_ms
         self._namespaces = dict(scope.namespaces)
         self.gap = ""
@@ -117,7 +117,7 @@ class RemoteEvidence:
             valid_at=pack_time(scope.valid_at_ms),
         )
         findings = await self._gathering.ask(
-            question, ROUND_TIME_SHARE, (source,) if source else ()
+            question, ROUND_TIME_SHARE, (source,) if source else (), takes_headers=self._is_brief
         )
         searched = self._gathering.local_namespaces
         rest = tuple(name for name, _ in scope.namespaces if name not in searched)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from itertools import filterfalse
 
 import trio
@@ -38,8 +39,6 @@ class Gathering:
         self.local_namespaces: tuple[str, ...] = ()
         self.is_truncated = False
         self._lacks_deltas = False
-        self.takes_headers = False
-        """Whether findings may have deltas without a body."""
 
     def follow_up(self, earlier: ReachReport) -> None:
         """Asks only about the prefixes that an earlier gathering got answers for."""
@@ -55,9 +54,17 @@ class Gathering:
         return {prefix for prefix, is_asked in self._selection.items() if not is_asked}
 
     async def ask(
-        self, question: Record, time_share: float = 1.0, sources: tuple[str, ...] = ()
+        self,
+        question: Record,
+        time_share: float = 1.0,
+        sources: tuple[str, ...] = (),
+        *,
+        takes_headers: bool = False,
     ) -> list[Findings]:
-        """This node's findings, then each holder's. Later rounds skip the prefixes that failed."""
+        """This node's findings, then each holder's. Later rounds skip the prefixes that failed.
+
+        With `takes_headers`, the findings may have deltas without a body.
+        """
         call, node = self._call, self._call.node
         try:
             payload = question.to_body()
@@ -78,15 +85,16 @@ class Gathering:
         self._deadline += trio.current_time() - began  # a first query builds the local index
         found += [each.findings for each in gathered.outcomes if STATUS_OF[each.reason] == ANSWERED]
         self.is_truncated |= any(each.is_truncated for each in found)
-        return [replace(each, deltas=tuple(filter(self._is_shown, each.deltas))) for each in found]
+        is_shown = partial(self._is_shown, takes_headers=takes_headers)
+        return [replace(each, deltas=tuple(filter(is_shown, each.deltas))) for each in found]
 
-    def _is_shown(self, delta: Delta) -> bool:
+    def _is_shown(self, delta: Delta, *, takes_headers: bool) -> bool:
         call, header = self._call, delta.header
         retention = call.node.retention
         if delta.body:
             is_erased = retention.has_ended(header) or retention.is_hidden(delta.id)
         else:
-            is_erased = not self.takes_headers
+            is_erased = not takes_headers
         return not (is_erased or call.scope.hides(header.namespace))
 
     def _note(self, gathered: Gathered) -> None:

@@ -173,7 +173,7 @@ def build_workloads(node: NodeParts) -> None:
         tokens=node.tokens,
         admit=node.admit,
         org_addresses=node.org_peer_addresses,
-        spawn=lambda *task: node.nursery.start_soon(*task),
+        spawn=node.nursery.start_soon,
         log=node.log,
         standbys=node.standbys,
         on_rules_changed=lambda: node.kinds.workload_rules.publish(),

@@ -90,7 +90,7 @@ def build_routing(node: NodeParts) -> None:
         RELAYED_LABELS,
         answer=lambda untrusted: node.networking.listener.requests.answer(untrusted),
         is_issuer=lambda: identity.issuer_service.is_open,
-        spawn=lambda *task: node.nursery.start_soon(*task),
+        spawn=node.nursery.start_soon,
     )
     proxy = node.settings.outbound_proxy
     identity.router = Router(node.facades, identity.relays, identity.forwarder, proxy)

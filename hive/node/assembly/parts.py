@@ -147,12 +147,14 @@ class NodeParts:
         keyring: FileKeyring,
         store: LmdbStore,
         log: Log,
+        nursery: trio.Nursery,
     ) -> None:
         self.home = home
         self.settings = settings
         self.keyring = keyring
         self.store = store
         self.log = log
+        self.nursery = nursery
         self.identity = IdentityServices()
         self.storage = StorageServices()
         self.networking = NetworkServices()
@@ -168,9 +170,8 @@ class NodeParts:
         """Called in order on SIGHUP. Each logs its own failure."""
         self.has_new_identity = False
         self.started_as_copy = False
-        self.nursery: trio.Nursery
         self.pool: Pool | None = None
-        """Only while a node with the setting `http_pool` is online."""
+        """The pool that this node has joined, in `Node.start_pool`. A command joins none."""
 
     def find_identity(self, boot: int) -> Identity:
         """The identity whose key the keyring has. Raises `StateError` if the store has none."""

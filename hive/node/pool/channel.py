@@ -8,7 +8,8 @@ because a lost one would fail a call. If no new record comes, they are dropped w
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from dataclasses import field
 from typing import Any, Final, TypeVar
 
@@ -62,7 +63,7 @@ class Channel:
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._facades = driver.facades
-        self.nursery: trio.Nursery | None = None
+        self._nursery: trio.Nursery | None = None
         self._listeners: dict[str, tuple[type[Record], Callable[[PeerId, Any], None]]] = {}
         self._servers: dict[str, tuple[type[Record], Callable[..., Awaitable[Record | None]]]] = {}
         self._requests: dict[int, _Request] = {}
@@ -74,6 +75,19 @@ class Channel:
         self._accepted: set[PeerId] = set()
         """The peers that were full standbys at their last frame."""
         self._paused: dict[PeerId, _Pause] = {}
+
+    @asynccontextmanager
+    async def opened(self) -> AsyncIterator[trio.Nursery]:
+        """Carries frames until the block and its tasks have ended. A closed channel drops them.
+
+        Yields the channel's nursery, so that the tasks which use the channel end with it.
+        """
+        try:
+            async with trio.open_nursery() as nursery:
+                self._nursery = nursery
+                yield nursery
+        finally:
+            self._nursery = None
 
     def listen(self, kind: type[R], listener: Callable[[PeerId, R], None]) -> None:
         self._listeners[kind.LABEL] = kind, listener
@@ -114,11 +128,11 @@ class Channel:
         if self.is_standby(node):
             self._accepted.add(peer)
             return True
-        if self.nursery and peer in self._accepted:
+        if self._nursery and peer in self._accepted:
             self._accepted.remove(peer)
             if is_marked(self._facades.trust, self._facades.own.org, node):
                 self._paused[peer] = _Pause()
-                self.nursery.start_soon(self._resume_or_close, peer, node)
+                self._nursery.start_soon(self._resume_or_close, peer, node)
         return peer in self._paused
 
     async def _resume_or_close(self, peer: PeerId, node: bytes) -> None:
@@ -178,7 +192,7 @@ class Channel:
     ) -> Link | None:
         link = self.link_to(peer)
         links = self._driver.links
-        if not (link and links and self.nursery):
+        if not (link and links and self._nursery):
             return None
         if len(self._queued.get(link, ())) > QUEUED_COUNT_MAX:
             links.close(peer)  # so that both ends know that messages were lost
@@ -190,7 +204,7 @@ class Channel:
                 self._queued[link].append(frame)
             elif peer in self._paused or _is_congested(link):
                 self._queued[link] = deque([frame])
-                self.nursery.start_soon(self._send_queued, peer, link)
+                self._nursery.start_soon(self._send_queued, peer, link)
             else:
                 links.send(peer, frame)
         return link
@@ -213,7 +227,7 @@ class Channel:
         if label not in (PoolFrame.LABEL, NoPool.LABEL) or sender.org != self._facades.own.org:
             return False
         peer = peer_id(sender.inception, sender.org)
-        if self.nursery and self._accept_or_pause(peer, sender.inception):
+        if self._nursery and self._accept_or_pause(peer, sender.inception):
             if (pause := self._paused.get(peer)) is None:
                 self._receive(peer, untrusted)
             elif not pause.is_full:
@@ -241,8 +255,8 @@ class Channel:
         if not frame.request:
             self._notify(peer, body)
         elif not frame.is_reply:
-            assert self.nursery is not None
-            self.nursery.start_soon(self._answer, peer, frame.request, body)
+            assert self._nursery is not None
+            self._nursery.start_soon(self._answer, peer, frame.request, body)
         elif (request := self._requests.get(frame.request)) and request.peer == peer:
             request.reply = body
             request.answered.set()

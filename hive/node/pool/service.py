@@ -78,8 +78,6 @@ class Pool:
         self._scrubbed_term = NO_TERM
         """The table's files have no text that was staged before this term, or before the start."""
         self._unused_marks: list[DropMeta] = []
-        self.router: object = None
-        """Belongs to `hive.api.pool`."""
         self.channel.listen(LastTakeover, self.source.note_takeover)
         self.channel.serve(Fetch, self.source.fetch)
         self.channel.serve(WantDeltas, self.source.deltas)
@@ -197,22 +195,18 @@ class Pool:
             if self.voting.other_pool:
                 task_status.started()
                 await trio.sleep_forever()
-            try:
-                async with trio.open_nursery() as nursery:
-                    self.channel.nursery = nursery
-                    nursery.start_soon(self.voting.run)
-                    nursery.start_soon(self.watchdog.run)
-                    nursery.start_soon(self.primary.run)
-                    nursery.start_soon(self.primary.staging.run)
-                    nursery.start_soon(self.primary.staging.watch_deferred)
-                    nursery.start_soon(self.outsiders.run)
-                    nursery.start_soon(self._prepare_search)
-                    nursery.start_soon(self._keep_up)
-                    nursery.start_soon(self._scrub_after_takeovers)
-                    task_status.started()
-                    await self._follow_changes(nursery)
-            finally:
-                self.channel.nursery = None
+            async with self.channel.opened() as nursery:
+                nursery.start_soon(self.voting.run)
+                nursery.start_soon(self.watchdog.run)
+                nursery.start_soon(self.primary.run)
+                nursery.start_soon(self.primary.staging.run)
+                nursery.start_soon(self.primary.staging.watch_deferred)
+                nursery.start_soon(self.outsiders.run)
+                nursery.start_soon(self._prepare_search)
+                nursery.start_soon(self._keep_up)
+                nursery.start_soon(self._scrub_after_takeovers)
+                task_status.started()
+                await self._follow_changes(nursery)
 
     async def drain(self) -> None:
         """Fails the readiness probe, hands over, and waits for the calls in progress."""

@@ -72,14 +72,19 @@ class Path:
     """One of the disjoint paths."""
 
     def __init__(
-        self, target: Node, alpha: int, thoroughness: Thoroughness, config: DiscoveryConfig
+        self,
+        target: Node,
+        alpha: int,
+        thoroughness: Thoroughness,
+        config: DiscoveryConfig,
+        open_max: int | None,
     ) -> None:
         self._config = config
         self._alpha = alpha
         self._thoroughness = thoroughness
         self._width = thoroughness.width or config.k
         self._queries = 0
-        self.open_max: int | None = None
+        self._open_max = open_max
         self.shortlist = Shortlist(target, config.k, config.candidates_max)
         self.open: dict[PeerId, Candidate] = {}
 
@@ -126,11 +131,11 @@ class Path:
     def next_queries(self, claims: dict[PeerId, Path], now_us: int) -> list[Candidate]:
         """Claims and returns the candidates to query now."""
         allowed = self._config.queries_max - self._queries
-        if self.open_max is not None:
+        if self._open_max is not None:
             open_count = sum(not c.is_doubtful for c in self.open.values())
-            if open_count >= self.open_max:
+            if open_count >= self._open_max:
                 return []
-            allowed = min(allowed, self.open_max - open_count)
+            allowed = min(allowed, self._open_max - open_count)
         nearest = self._nearest_responsive(claims)
         if all(c.standing is Standing.ANSWERED for c in nearest[: self._config.beta]):
             room = self._config.k
@@ -203,11 +208,13 @@ class Lookup:
         self._bad_pointer_counts: dict[PeerId, int] = {}
         alpha = max(config.beta, config.alpha // path_count)
         self._thoroughness = thoroughness or Thoroughness()
+        open_max = None
+        if is_background:
+            open_max = max(1, BACKGROUND_OPEN_MAX // max(1, min(path_count, len(start))))
         self._paths = [
-            Path(self.target, alpha, self._thoroughness, config) for _ in range(path_count)
+            Path(self.target, alpha, self._thoroughness, config, open_max)
+            for _ in range(path_count)
         ]
-        for path in self._paths if is_background else ():
-            path.open_max = max(1, BACKGROUND_OPEN_MAX // max(1, min(path_count, len(start))))
         for index, contact in enumerate(start):
             path = self._paths[index % path_count]
             path.shortlist.push(Candidate(contact.peer, b"", None, contact))
