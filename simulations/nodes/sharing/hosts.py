@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 import zlib
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 from unittest.mock import patch
 
 import trio
 
 from hive.client.client import Client
+from hive.importers import hashed_paths
 from hive.importers.destinations import Destinations
 from hive.importers.earlier import Marks, marks_file
 from hive.importers.files import read_all
@@ -20,6 +23,8 @@ from hive.importers.unchanged import unchanged_files
 from hive.importers.writing import Importer
 from hive.node import config
 from hive.node.projects.repositories import digest_of
+from hive.store import import_history
+from hive.store.import_history import hash_name
 
 from ..life_cycle.reads import PAGE_COUNT
 from ..reference.observer import REQUESTS
@@ -43,6 +48,23 @@ async def install_host(world: World, node: str) -> None:
 def enable_outbox(world: World, node: str) -> None:
     """As in a home that `hive mcp install` has made. It applies from the node's next start."""
     config.amend(world.machines[node].home.config_file, outbox=True)
+
+
+@contextmanager
+def _hashing_as_constant(folder_name: str) -> Iterator[None]:
+    """Gives the world's folder, whose name is random, the same digest in every run.
+
+    The import history has a digest of each component of a file's path, and nodes exchange it.
+    """
+
+    def replayable(name: str) -> str:
+        return hash_name("world" if name == folder_name else name)
+
+    with (
+        patch.object(import_history, "hash_name", replayable),
+        patch.object(hashed_paths, "hash_name", replayable),  # finds a file by these digests
+    ):
+        yield
 
 
 class Host:
@@ -130,7 +152,9 @@ class Host:
             last = document.item_places()[-1:]
             return any(place in last and why == Reason.SUBJECT for place, why in withheld)
 
-        # The file's real inode and modification time would differ in a replay. Its path still does,
-        # because the world's folder has a random name.
-        with patch.object(renames, "digest_of", lambda *_: digest_of(f"{file.name} {paragraphs}")):
+        # The file's real inode and modification time would differ in a replay.
+        with (
+            patch.object(renames, "digest_of", lambda *_: digest_of(f"{file.name} {paragraphs}")),
+            _hashing_as_constant(file.parent.name),
+        ):
             return await trio.to_thread.run_sync(run)
