@@ -7,7 +7,7 @@ from typing import Any
 
 from anyio.lowlevel import checkpoint_if_cancelled
 
-from hive.client.embedded import Embedded
+from hive.client.embedded import Embedded, result_of
 from hive.client.loops import Wakeup
 from hive.client.owner import Outcome
 
@@ -38,20 +38,17 @@ class AsyncEmbedded:
 
     async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
+        return result_of(await self._wait_for(verb, arguments))
+
+    async def _wait_for(self, verb: str, arguments: Mapping[str, Any]) -> Outcome:
         await checkpoint_if_cancelled()
         outcomes: _Mailbox[Outcome] = _Mailbox()
         call = self._link.begin(verb, arguments, outcomes.put)
         try:
-            outcome = await outcomes.get()
+            return await outcomes.get()
         except BaseException:
             self._link.abandon(call)
             raise
-        if not isinstance(outcome, BaseException):
-            return outcome
-        try:
-            raise outcome
-        finally:
-            del outcome  # a cycle through the traceback would delay the client's collection
 
     def close(self) -> None:
         self._link.release()

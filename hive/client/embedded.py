@@ -49,24 +49,21 @@ class Embedded:
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
+        return result_of(self._wait_for(verb, arguments))
+
+    def _wait_for(self, verb: str, arguments: Mapping[str, Any]) -> Outcome:
         if IS_NODE_THREAD.get():
             raise _in_node_thread()
         outcomes: SimpleQueue[Outcome] = SimpleQueue()
         call = self.begin(verb, arguments, outcomes.put)
         try:
-            outcome = outcomes.get(timeout=self._patience_s)
+            return outcomes.get(timeout=self._patience_s)
         except Empty:
             self.abandon(call)
             raise silent(LATE_HINT) from None
         except BaseException:
             self.abandon(call)
             raise
-        if not isinstance(outcome, BaseException):
-            return outcome
-        try:
-            raise outcome
-        finally:
-            del outcome  # a cycle through the traceback would delay the client's collection
 
     def begin(self, verb: str, arguments: Mapping[str, Any], reply: Reply[Outcome]) -> Call:
         """Starts an operation without waiting for it."""
@@ -104,6 +101,20 @@ class Embedded:
         self._owner = None
         if failure is not None:
             raise failure
+
+
+def result_of(outcome: Outcome) -> dict[str, Any]:
+    """Returns a call's result, or raises its error.
+
+    The caller must keep no reference to `outcome`. That would form a cycle through the traceback,
+    and delay the client's collection.
+    """
+    if not isinstance(outcome, BaseException):
+        return outcome
+    try:
+        raise outcome
+    finally:
+        del outcome
 
 
 def _in_node_thread() -> StateError:
