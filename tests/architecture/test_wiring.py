@@ -11,10 +11,12 @@ import ast
 from inspect import get_annotations
 
 import pytest
+import trio
 
 from hive.api.service import Api
+from hive.errors import StoreDamaged
 from hive.node.assembly.parts import NodeParts
-from hive.node.node import running
+from hive.node.node import driven, running
 from tests.support.architecture.source_tree import Source, sources
 
 PARTS = ("hive/api", "hive/node", "hive/policy", "hive/protocol", "hive/server", "hive/trust")
@@ -188,3 +190,15 @@ def test_the_api_starts_no_task(in_world):
                 assert node.nursery.child_tasks == tasks
 
     in_world(scenario, names=("acme-1",), is_governed=False)
+
+
+def test_an_error_in_building_a_node_is_not_wrapped_in_a_group():
+    def build(nursery):
+        raise StoreDamaged("a page is unreadable", hint="restore a backup")
+
+    async def main():
+        async with driven(build):
+            pytest.fail("there is no node to run")
+
+    with pytest.raises(StoreDamaged):
+        trio.run(main)
