@@ -67,6 +67,11 @@ def agent() -> None:
     help="Comment or fingerprint of an ssh-agent key. Pass twice: the key, then its successor.",
 )
 @click.option("--public-key", help="From `hive agent keygen`: the agent keeps its own key.")
+@click.option(
+    "--if-missing",
+    is_flag=True,
+    help="Succeed if the agent exists, is valid, and has these rights and this key.",
+)
 def issue(
     session: Session,
     name: str,
@@ -77,6 +82,7 @@ def issue(
     custody: str,
     ssh_keys: tuple[str, ...],
     public_key: str | None = None,
+    if_missing: bool = False,
 ) -> None:
     """Issue an agent with a subset of the issuer's or this node's capabilities.
 
@@ -84,6 +90,9 @@ def issue(
     generated on this node and stays there. Alternatively, use a token, Vault or the ssh-agent at
     the node's `SSH_AUTH_SOCK`; a one-hour session key then signs on its behalf. The agent's record
     is renewed automatically while the node is running.
+
+    Use --if-missing in set-up scripts, but not to sign up users: a second person with the same name
+    would get the first one's agent and memories.
     """
     if (custody == "ssh-agent") != (len(ssh_keys) == 2):
         raise click.UsageError(
@@ -105,8 +114,11 @@ def issue(
         hours=hours,
         ssh_keys=list(ssh_keys),
         **({"public_key": public_key} if public_key else {}),
+        if_missing=if_missing,
     )
     session.emit(made, _shown([made]))
+    if made.get("changed") is False:
+        session.say(f"The agent {name} already exists with these rights. Nothing changed.")
 
 
 @command("join", example="hive agent join scout.invite")

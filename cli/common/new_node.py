@@ -185,6 +185,7 @@ def finish(
     *,
     is_up: bool,
     outbox: bool = False,
+    settings: Mapping[str, Any] | None = None,
     **more: Any,
 ) -> None:
     """Reports a new home, after starting its node if asked to."""
@@ -195,6 +196,8 @@ def finish(
     path = Home(session.home).config_file
     if outbox:
         config.add_missing(path, {"outbox": True})
+    if settings:
+        config.set_values(path, settings)
     kept = config.load(path, environment={})
     host = parse_advertised(kept.advertise)[0] if kept.advertise else ""
     if (

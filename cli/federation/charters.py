@@ -6,7 +6,7 @@ import sys
 from collections.abc import Sequence
 from functools import reduce
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
@@ -25,6 +25,8 @@ from ..common.times import moment
 from .ceremonies import present_ms, read_founded, write_made
 from .review import review
 
+_IN_FORCE: Final = "The governance log already has these voters and settings. Nothing changed."
+
 
 def draft(
     session: Session,
@@ -41,6 +43,12 @@ def draft(
     with session.client() as client:
         drafted = client.call("governance_draft", action=action, **options)
         session.warn(drafted)
+        if drafted["in_force"]:
+            status = client.call("governance_status")
+            position = {"generation": status["generation"], "index": status["index"]}
+            unwritten = f" {output} was not written." if output else ""
+            session.emit(position | {"changed": False}, _IN_FORCE + unwritten)
+            return
         if drafted.get("warnings") and not is_confirmed and output is None:
             session.confirm("Continue anyway?")
         file = CharterFile.read(drafted["charter"].encode())
@@ -139,6 +147,9 @@ def _describe(file: CharterFile) -> dict[str, Any]:
 
 
 def _report(session: Session, file: CharterFile, position: dict[str, Any]) -> None:
+    if not position["changed"]:
+        session.emit(position, _IN_FORCE)
+        return
     charter = file.signed.charter
     what = "The voter change starts" if charter.action == VOTERS else "The governance log starts"
     quorum = f"{quorum_size(len(charter.voters), charter.faults)} of {len(charter.voters)}"

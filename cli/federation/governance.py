@@ -98,7 +98,7 @@ def enable(session: Session, **options: Any) -> None:
     is_bare = options["faults"] is None and not any(options.values())
     if is_bare and (found := session.call("governance_status"))["enabled"]:
         position = {"generation": found["generation"], "index": found["index"]}
-        session.emit(position, "Governance is already enabled.")
+        session.emit(position | {"changed": False}, "Governance is already enabled.")
     else:
         draft(session, "enable", **options)
 

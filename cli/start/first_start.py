@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Mapping
 from functools import cache
-from typing import Final
+from typing import Any, Final
 
 from hive.addresses import format_address, parse_seed
 from hive.custody.passphrase import Passphrase
@@ -32,8 +33,13 @@ _RETRIES: Final = delays_s(0.5, 10)
 _PORT: Final = 7440
 
 
-def join_if_new(session: Session, argument: str) -> tuple[bool, Passphrase | None]:
-    """Completes the home. Returns whether it joined now, and the passphrase if it asked for one."""
+def join_if_new(
+    session: Session, argument: str, settings: Mapping[str, Any]
+) -> tuple[bool, Passphrase | None]:
+    """Completes the home. Returns whether it joined now, and the passphrase if it asked for one.
+
+    `settings` apply to the request. The caller saves them.
+    """
     require_one_stdin_reader(session, argument)
     home, text = Home(session.home), ""
     try:
@@ -53,7 +59,7 @@ def join_if_new(session: Session, argument: str) -> tuple[bool, Passphrase | Non
             )
     warn_of_foreign_home(session)
     with provisioning(home) as is_new:
-        return is_new, _join(session, text) if is_new else None
+        return is_new, _join(session, text, settings) if is_new else None
 
 
 def bootstrap_addresses(session: Session) -> tuple[str, ...]:
@@ -69,9 +75,9 @@ def _credential_or(argument: str) -> str:
     return path if os.path.isfile(path) and not os.path.exists(argument) else argument
 
 
-def _join(session: Session, text: str) -> Passphrase | None:
+def _join(session: Session, text: str, settings: Mapping[str, Any]) -> Passphrase | None:
     """Enrols the node, and retries while the inviting node does not answer."""
-    invite, given = parse_invite(text), given_settings(Home(session.home))
+    invite, given = parse_invite(text), given_settings(Home(session.home)) | dict(settings)
     issues_agents = isinstance(invite, OrgInvite) or any(
         each.actions & ISSUE_AGENT for each in invite.capabilities
     )
@@ -88,7 +94,7 @@ def _join(session: Session, text: str) -> Passphrase | None:
         listen=format_address(listen),
         advertise="",
         custody="",
-        proxy="",
+        proxy=settings.get("proxy", ""),
         no_wait=False,
     )
     ask_passphrase, failures, reported = cache(lambda: keyring_passphrase(session)), Failures(), ""

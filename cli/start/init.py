@@ -13,6 +13,7 @@ from hive.errors import ConfigError
 from ..common.command import command
 from ..common.custody import CUSTODY
 from ..common.flags import refuse_flags, typed_flags, warn_ignored
+from ..common.given_settings import SET, check_settings, parse_settings, save_settings
 from ..common.grants import assertion_option
 from ..common.inputs import CELL, NAME, NAMESPACE, OLD_FILE, SEED
 from ..common.new_node import (
@@ -74,6 +75,7 @@ if TYPE_CHECKING:
     help="Read the founder's passphrase from this file descriptor.",
 )
 @CUSTODY
+@SET
 @OUTBOX
 @click.option(
     "--if-missing",
@@ -112,6 +114,7 @@ def init(
     dry_run: bool = False,
     yes: bool = False,
     if_missing: bool = False,
+    assignments: tuple[str, ...] = (),
 ) -> None:
     """Start a federation, or create the first node of an organisation that was enrolled offline.
 
@@ -151,7 +154,7 @@ def init(
     if move:
         from .moving import MoveOptions, found_and_move
 
-        refuse_flags("with --move", "--agent", "--bootstrap", "--founder", "--if-missing")
+        refuse_flags("with --move", "--agent", "--bootstrap", "--founder", "--if-missing", "--set")
         for kept in ("name", "org_name", "region", "listen", "advertise"):
             if not typed_flags("--" + kept.removesuffix("_name")):
                 del founding[kept]
@@ -163,13 +166,15 @@ def init(
     refuse_flags("without --move", "--into", "--dry-run", "--yes")
     from hive.node.home import Home, require_vacant
 
+    settings = parse_settings(assignments, with_options=("name", "agent"))
+    check_settings(session, settings)
     founding |= {"agent_name": agent, "bootstrap": bootstrap}
     warn_of_foreign_home(session)
     if if_missing:
         from hive.node.identity.provisioning import provisioning
     with provisioning(Home(session.home)) if if_missing else nullcontext(True) as is_new:
         if not is_new:
-            _report_existing(session, is_up=is_up, outbox=outbox)
+            _report_existing(session, settings, is_up=is_up, outbox=outbox)
             return
         if if_missing:
             founding |= _names_in_settings(session, is_founding=founder is None)
@@ -182,8 +187,8 @@ def init(
             made, passphrase = _first_node(
                 session, founding, founder, federation, founder_passphrase_fd
             )
-    more = {"created": True} if if_missing else {}
-    finish(session, made, passphrase, is_up=is_up, outbox=outbox, **more)
+    more = {"created": True, "changed": True} if if_missing else {}
+    finish(session, made, passphrase, is_up=is_up, outbox=outbox, settings=settings, **more)
 
 
 def _found(session: Session, founding: dict[str, Any]) -> tuple[Made, Passphrase | None]:
@@ -244,15 +249,17 @@ def _names_in_settings(session: Session, *, is_founding: bool) -> dict[str, str]
     return {argument: value for argument, value in names.items() if value}
 
 
-def _report_existing(session: Session, *, is_up: bool, outbox: bool) -> None:
+def _report_existing(session: Session, given: dict[str, Any], *, is_up: bool, outbox: bool) -> None:
     from hive.node import config
     from hive.node.home import Home
 
     home = Home(session.home)
     if outbox:  # the first run may have been killed before this step
         config.add_missing(home.config_file, {"outbox": True})
+    has_changed = save_settings(session, given)
     settings = home.settings()
     found = {"home": str(home.path), "federation": settings.federation, "node": settings.name}
     started = start_node(session, None) if is_up and not session.is_node_running() else {}
     text = f"{home.path} is already the home of {settings.name}."
-    session.emit({**found, "created": False, **started}, text)
+    changed = has_changed or bool(started)
+    session.emit({**found, "created": False, "changed": changed, **started}, text)

@@ -18,6 +18,7 @@ from hive.paths import read_path
 from ..common.command import HiveCommand, command
 from ..common.custody import CUSTODY
 from ..common.flags import refuse_flags, typed_flags, warn_ignored
+from ..common.given_settings import SET, check_settings, parse_settings, save_settings
 from ..common.inputs import CELL, INVITE_BYTES_MAX, NAME, read_file_bounded
 from ..common.new_node import (
     ADVERTISE,
@@ -58,6 +59,7 @@ _NODE_FLAGS: Final = (
     "--proxy",
     "--up",
     "--outbox",
+    "--set",
 )
 
 
@@ -109,6 +111,7 @@ class _JoinCommand(HiveCommand):
     help="An HTTP proxy for joining and for the node; `environment` uses HTTPS_PROXY.",
 )
 @UP
+@SET
 @CUSTODY
 @click.option(
     "--no-wait", is_flag=True, help="Exit if an organisation is not approved yet; run again later."
@@ -137,11 +140,15 @@ def join(
     dry_run: bool = False,
     yes: bool = False,
     outbox: bool = False,
+    assignments: tuple[str, ...] = (),
 ) -> None:
     """Create a node's home and join a federation with an invite.
 
     INVITE is the text or file from `hive invite`, or `-` for stdin. The inviting node must be
     running. The node's keys never leave it. A service should use `hive up --join` instead.
+
+    If the home has already joined this federation under this name, the command succeeds and leaves
+    the invite unused.
 
     With an organisation's invite, this prints a fingerprint and waits for the root's holders to
     approve it. After an interruption, run the same command again.
@@ -161,18 +168,23 @@ def join(
     from hive.federation.invites import ORG, STANDBY, read_token
     from hive.node.home import Home, require_vacant
 
+    from .standby import fetch_state, has_joined, promote
+
     require_one_stdin_reader(session, invite)
     text = _text_of(str(invite))
     if read_token(text)[0] != ORG:
         warn_ignored("with a node's invite, which needs no approval", "--no-wait")
     if not move:
         refuse_flags("without --move", "--into", "--dry-run", "--yes")
-    if read_token(text)[0] == STANDBY:
-        from .standby import has_joined, promote
-
-        if has_joined(session, text):
-            promote(session, text, is_up=is_up, is_dry_run=dry_run)
-            return
+    else:
+        refuse_flags("with --move, which keeps the home's settings", "--set")
+    settings = parse_settings(assignments, with_options=("name", "agent", "proxy"))
+    check_settings(session, settings)
+    is_member = has_joined(session, text)
+    if is_member and read_token(text)[0] == STANDBY:
+        save_settings(session, settings)
+        promote(session, text, is_up=is_up, is_dry_run=dry_run)
+        return
     if server := server_of(text):
         refuse_flags("with a server's invite, which needs a new home", "--move")
         listen = listen if typed_flags("--listen") else server_listen(server)
@@ -204,6 +216,12 @@ def join(
         )
         move_home(session, text, options, join_in)
         return
+    if is_member:
+        from .joined import report_joined, require_same_node
+
+        require_same_node(session, text, node._asdict())
+        report_joined(session, settings | ({"outbox": True} if outbox else {}), is_up=is_up)
+        return
     if Home(session.home).exists:  # keys alone belong to an attempt that can be continued
         try:
             require_vacant(session.home)
@@ -217,10 +235,8 @@ def join(
         if name != made.name:
             warn_ignored(f"because the issuer named the node {made.name}", "--name")
         if read_token(text)[0] == STANDBY:
-            from .standby import fetch_state
-
             fetch_state(session, text, passphrase)
-        finish(session, made, passphrase, is_up=is_up, outbox=outbox, **more)
+        finish(session, made, passphrase, is_up=is_up, outbox=outbox, settings=settings, **more)
 
 
 def server_of(invite: str) -> str:

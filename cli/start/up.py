@@ -16,7 +16,15 @@ from hive.errors import HiveError, innermost
 from ..common import builds
 from ..common.builds import PID_FILE
 from ..common.command import command
-from ..common.inputs import SEED, Address
+from ..common.flags import warn
+from ..common.given_settings import (
+    SET,
+    check_settings,
+    parse_settings,
+    require_running_with,
+    save_settings,
+)
+from ..common.inputs import ADDRESS, SEED, Address
 from ..common.output import exit_code_of
 from ..common.session import Session
 
@@ -42,6 +50,10 @@ _RUNNING_HINT = "a node is probably running already: see `hive status`, or stop 
     metavar="INVITE",
     help="At the first start, join with this invite: a file, a systemd credential or the text.",
 )
+@click.option(
+    "--listen", type=ADDRESS, help="Write this address to config.toml as `listen` and both ports."
+)
+@SET
 @click.option("--bootstrap", type=SEED, multiple=True, help="The address of a bootstrap node.")
 @click.option(
     "--http", type=Address(may_be_empty=True), help="Serve the HTTP API and MCP at this address."
@@ -56,6 +68,8 @@ def up(
     http: str | None = None,
     for_mcp: bool = False,
     invite: str | None = None,
+    listen: str | None = None,
+    assignments: tuple[str, ...] = (),
 ) -> None:
     """Run the node until SIGTERM, SIGINT or `hive down`.
 
@@ -65,18 +79,22 @@ def up(
     With --join, the same command serves a node's first start and every later one. It keeps a
     config.toml that is already in the home, waits while the inviting node is away, and can be
     repeated after an interruption. A node that has joined no longer needs a valid invite.
+
+    With --detach, it succeeds if the node is running with this release and the present settings.
     """
     is_new, passphrase = False, None
+    settings = _address_settings(listen) | parse_settings(assignments)
+    check_settings(session, settings)
     if invite is not None:
         from .first_start import bootstrap_addresses, join_if_new
 
-        is_new, passphrase = join_if_new(session, invite)
-        if "HIVE_BOOTSTRAP" in os.environ and not bootstrap:
-            bootstrap = bootstrap_addresses(session)
-        if detach and session.is_node_running():
-            found = {"home": str(session.home), "was_running": True}
-            session.emit(found, f"The node in {session.home} is already up.")
-            return
+        is_new, passphrase = join_if_new(session, invite, settings)
+    save_settings(session, settings)
+    if invite is not None and "HIVE_BOOTSTRAP" in os.environ and not bootstrap:
+        bootstrap = bootstrap_addresses(session)
+    if detach and session.is_node_running():
+        _report_running(session, bootstrap, http, may_differ=invite is not None)
+        return
     if detach:
         from ..common.detached import start
         from ..common.new_node import await_first_contact
@@ -85,7 +103,7 @@ def up(
         if is_new:
             await_first_contact(session)
         session.warn(started)
-        session.emit(*_shown(started))
+        session.emit(*_shown(started | {"changed": True}))
         if not session.is_json:
             session.say(f"It runs until `hive down`, and logs to {session.home / LOG_FILE}.")
         return
@@ -94,6 +112,33 @@ def up(
     # Before the slow imports in `run`, during which a client would open the store itself.
     with announce_node(session.home):
         run(session, bootstrap, ready_fd, http, for_mcp, passphrase)
+
+
+def _address_settings(listen: str | None) -> dict[str, Any]:
+    if listen is None:
+        return {}
+    from hive.addresses import parse_address
+
+    host, port = parse_address(listen)
+    return {"listen": host, "udp_port": port, "tls_port": port}
+
+
+def _report_running(
+    session: Session, bootstrap: tuple[str, ...], http: str | None, *, may_differ: bool
+) -> None:
+    """`may_differ` turns the error for another release or other settings into a warning."""
+    from hive.node.home import Home
+    from hive.store.lock import StoreInUse
+
+    settings = Home(session.home).settings(bootstrap=bootstrap or None, http=http)
+    try:
+        require_running_with(session, settings)
+    except StoreInUse as error:
+        if not may_differ:
+            raise
+        warn(f"{error}; {error.hint}")
+    found = {"home": str(session.home), "was_running": True, "changed": False}
+    session.emit(found, f"The node in {session.home} is already up.")
 
 
 def run(

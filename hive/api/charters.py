@@ -34,11 +34,18 @@ def draft_charter(
     faults: int | None = None,
     issuers: Sequence[str] = (),
 ) -> CharterFile:
-    """A charter that continues this node's log, signed if the node holds a root key."""
+    """A charter that continues this node's log, signed if the node holds a root key.
+
+    Enabling a log again with its own terms gives a change of the voters that changes nothing.
+    """
     log, now_ms = node.governance.status(), signing.record_time_ms()
     if action == ENABLE and node.governance.is_enabled:
-        hint = "change the voters with `hive governance voters`"
-        raise StateError("governance is already enabled", hint=hint)
+        names = voters or [node.own.inception.hex()]
+        file = draft_charter(node, VOTERS, names, faults or 0, issuers) if log.index else None
+        if file is None or not is_in_force(node, file.signed.charter):
+            hint = "change the voters with `hive governance voters`"
+            raise StateError("governance is already enabled", hint=hint)
+        return file
     if action != ENABLE and not log.index:
         raise StateError("this node has no governance log", hint="run `hive governance enable`")
     target, root = log.target, node.trust.root
@@ -61,6 +68,19 @@ def draft_charter(
     )
     file = CharterFile(SignedCharter(charter), roots_of(node.trust))
     return file.signed_by(node.keyring, now_ms) or file
+
+
+def is_in_force(node: Node, charter: Charter) -> bool:
+    """Whether this node's log has the charter's voters, faults and issuers. No reset is."""
+    log = node.governance.status()
+    target = log.target
+    return (
+        charter.action in (ENABLE, VOTERS)
+        and charter.generation == log.charter_generation
+        and len(charter.voters) == len(target.voters)
+        and all(voter in target.voters for voter in charter.voters)
+        and (charter.faults, charter.issuers) == (target.faults, target.issuers)
+    )
 
 
 def describe_change(node: Node, charter: Charter) -> dict[str, object]:

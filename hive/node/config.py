@@ -546,6 +546,15 @@ _TYPES: Final = {field.name: field.type for field in dataclasses.fields(NodeConf
 _LISTS: Final = tuple(name for name, kind in _TYPES.items() if kind == "tuple[str, ...]")
 
 
+def parse_assignment(text: str, source: str) -> tuple[str, Any]:
+    """A setting from `NAME=VALUE`, whose value is written as in an environment variable."""
+    name, has_value, value = text.partition("=")
+    if not has_value:
+        hint = "write NAME=VALUE, such as http=127.0.0.1:7480"
+        raise ConfigError(f"{source} needs a setting's name and value", hint=hint)
+    return name, _typed(name, _parsed(name, value), source)
+
+
 def _parsed(name: str, text: str) -> object:
     if _TYPES.get(name) == "int":
         return int(text) if text.isascii() and text.isdigit() else text
@@ -624,6 +633,15 @@ def _edited(text: str, config: NodeConfig) -> str:
         if value != field.default or field.name in present:
             values[field.name] = list(value) if isinstance(value, tuple) else value
     return _toml(values, text)
+
+
+def set_values(path: Path, settings: Mapping[str, Any]) -> bool:
+    """Like `amend`, but leaves a file alone that has these values. Returns whether it changed."""
+    present = load(path, environment={})
+    if all(getattr(present, name) == value for name, value in settings.items()):
+        return False
+    amend(path, **settings)
+    return True
 
 
 def amend(path: Path, **settings: Any) -> None:

@@ -106,7 +106,7 @@ def _require_capability(plain: Mapping[str, Any]) -> None:
         require_namespace(prefix)  # what covers nothing would hold the agent's name for ever
 
 
-def _wanted(node: Node, plain: Sequence[Mapping[str, Any]]) -> tuple[Capability, ...]:
+def wanted_rights(node: Node, plain: Sequence[Mapping[str, Any]]) -> tuple[Capability, ...]:
     """The requested capabilities; by default, the issuer's within `DEFAULT_ACTIONS`."""
     if plain:
         return _with_real_names(node, capabilities_of(plain))
@@ -237,7 +237,9 @@ async def issue_agents(
     node: Node, items: Sequence[tuple[str, Sequence[Mapping[str, Any]]]], hours: int
 ) -> list[Signed[AgentRecord]]:
     """Issues an agent with a derived key for each name and list of capabilities."""
-    wanted = await paced_map(lambda item: NewAgent(item[0], _wanted(node, item[1]), hours), items)
+    wanted = await paced_map(
+        lambda item: NewAgent(item[0], wanted_rights(node, item[1]), hours), items
+    )
     await node.standbys.settled()
     made = await node.agents.create(wanted)
     await record_defaults(node, [signed.record for signed in made])
@@ -286,7 +288,7 @@ async def issue_for_client(
     if row := node.agents.table.of(inception):
         hint = "create one key file for each agent"
         raise StateError(f"agent {row.name!r} already has this key", hint=hint)
-    rights = _wanted(node, capabilities)
+    rights = wanted_rights(node, capabilities)
     new = NewAgent(name, rights, hours, key=key, next_key_digest=next_digest, custody_class=CLIENT)
     await node.standbys.settled()
     (made,) = await node.agents.create([new])
@@ -308,7 +310,7 @@ async def _issue_with_file(
     ssh_keys: Sequence[str],
     custody: str,
 ) -> View:
-    wanted = _wanted(node, capabilities)
+    wanted = wanted_rights(node, capabilities)
     parent, _ = node.identity.issuer_service.require_agent_parent()
     narrowed(issuable_of(parent.record), wanted)  # raises before a key is made
     node.agents.require_free(name)

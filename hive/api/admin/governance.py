@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Annotated, Final, Literal, NotRequired, TypedDict
 
 import trio
@@ -15,7 +16,7 @@ from hive.api.calls.operation import Cost, operation
 from hive.api.calls.past import ARCHIVE_HINT
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
-from hive.api.charters import draft_charter, find_voter, org_names, unchosen_namesakes
+from hive.api.charters import draft_charter, find_voter, is_in_force, org_names, unchosen_namesakes
 from hive.api.governance import POLL_S, decide, propose, read_index
 from hive.api.namesakes import also_fits
 from hive.errors import ConfigError, QuorumNotMet, StateError
@@ -116,6 +117,7 @@ class Drafted(Warned):
     """The text of a charter file."""
 
     charter: str
+    in_force: Annotated[bool, "The log has these terms already, so applying it changes nothing."]
 
 
 class Position(TypedDict):
@@ -123,6 +125,7 @@ class Position(TypedDict):
 
     generation: int
     index: int
+    changed: NotRequired[Annotated[bool, "False if the log had the charter's terms already."]]
 
 
 async def _is_available(call: Call) -> bool:
@@ -275,11 +278,16 @@ async def governance_draft(
     """Draft a charter for the root's holders. It is signed if this node holds a root key."""
     if action == RESET:
         await _prepare_reset(call)
-    file = await signing.run(draft_charter, call.node, action, voters, faults, issuers)
+    draft = partial(signing.run, draft_charter, call.node, action, voters, faults, issuers)
+    file = await draft()
+    if is_in_force(call.node, file.signed.charter):
+        await read_index(call.node)  # this node may lack a later change
+        file = await draft()
     for name in voters:
         if others := unchosen_namesakes(call.node, name, file.signed.charter.voters):
             call.warnings.append(also_fits(name, others))
-    return {"charter": file.to_text().decode()}
+    in_force = is_in_force(call.node, file.signed.charter)
+    return {"charter": file.to_text().decode(), "in_force": in_force}
 
 
 async def _prepare_reset(call: Call) -> None:
@@ -313,11 +321,16 @@ def _policies_of_other_branch(call: Call) -> list[str]:
 
 @operation(destructive=True, cost=Cost.ANSWER)
 async def governance_apply(call: Call, charter: Encoded) -> Position:
-    """Put a fully signed charter into effect."""
+    """Put a fully signed charter into effect, unless the log has its terms already."""
     signed = CharterFile.read(charter.encode(errors="replace")).signed
     verify_charter(signed, call.node.trust)
-    index = await decide(call.node, SubmitCharter(signed.to_body()))
-    return {"generation": signed.charter.generation, "index": index}
+    node, charter = call.node, signed.charter
+    # The second comparison follows a catch-up, because this node may lack a later change.
+    if is_in_force(node, charter) and await _is_available(call) and is_in_force(node, charter):
+        index = node.governance.status().target.index
+        return {"generation": charter.generation, "index": index, "changed": False}
+    index = await decide(node, SubmitCharter(signed.to_body()))
+    return {"generation": charter.generation, "index": index, "changed": True}
 
 
 @operation(cost=Cost.ANSWER)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final
+import dataclasses
+from collections.abc import Mapping
+from typing import Any, Final
 
 import trio
 
@@ -116,6 +118,14 @@ async def doctor(call: Call) -> View:
 async def foreign_data(call: Call) -> View:
     """Count the stored deltas of each namespace that this organisation may not hold."""
     return {"namespaces": await trio.to_thread.run_sync(call.node.history.foreign_data)}
+
+
+@operation(read_only=True, cost=Cost.ANSWER)
+async def compare_settings(call: Call, settings: Mapping[str, Any]) -> View:
+    """Name those of the given settings that have another value in the running node."""
+    running = dataclasses.asdict(call.node.settings)
+    given = {name: tuple(x) if isinstance(x, list) else x for name, x in settings.items()}
+    return {"differing": sorted(name for name in given if given[name] != running.get(name))}
 
 
 @operation(cost=Cost.ANSWER)

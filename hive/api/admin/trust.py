@@ -9,6 +9,7 @@ from typing import Annotated, Any, Final, NotRequired, TypedDict
 import trio
 
 from hive.api.admin import agents, identities, revocations
+from hive.api.admin.existing_agents import existing_agent
 from hive.api.admin.keys import Custody, changing_keys
 from hive.api.admin.revocation_warnings import remaining_access, require_current_name
 from hive.api.admin.tokens import LIFETIME_S_MAX, create_tokens
@@ -189,14 +190,22 @@ async def agent_issue(
     ssh_keys: Sequence[str] = (),
     custody: Custody = "",
     public_key: Annotated[str, "From `hive agent keygen`: the agent keeps its own key."] = "",
+    if_missing: Annotated[bool, "Succeed if it exists, valid, with these rights and key."] = False,
 ) -> View:
     """Issue an agent with narrowed capabilities; its key is here, in a device or its own."""
     if public_key and (custody or ssh_keys):
         raise ConfigError("a key has one custody", hint="give only `public_key`")
+    node = call.node
+    if if_missing and (
+        found := await existing_agent(node, name, capabilities, ssh_keys, custody, public_key)
+    ):
+        return found | {"changed": False}
     if public_key:
-        return await agents.issue_for_client(call.node, name, capabilities, hours, public_key)
-    async with changing_keys(call, custody):
-        return await agents.issue_agent(call.node, name, capabilities, hours, ssh_keys, custody)
+        made = await agents.issue_for_client(node, name, capabilities, hours, public_key)
+    else:
+        async with changing_keys(call, custody):
+            made = await agents.issue_agent(node, name, capabilities, hours, ssh_keys, custody)
+    return made | ({"changed": True} if if_missing else {})
 
 
 @operation(cost=Cost.ANSWER)

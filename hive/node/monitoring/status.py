@@ -59,6 +59,7 @@ def status(node: NodeParts, held: Digest) -> View:
             "record_ends_ms": record.not_after_ms if isinstance(record, NodeRecord) else 0,
             "address": format_address(node.address) if node.address else "",
             "is_copy": node.is_copy,
+            "is_revoked": node.records.is_revoked(node.own.record),
             "issues": node.identity.issuer_service.is_open,
         },
         **membership.status(node),

@@ -27,9 +27,10 @@ unless {{ principal.owner && context.region like "eu-*" }};
 def activation_ms(owners: list[Client], count: int = 7) -> float:
     """The median time from the last owner's approval to `active`, with every node confirming."""
     times = []
-    for _ in range(count):
+    for version in range(count):
         owners = [*owners[1:], owners[0]]
-        id = owners[0].call("policy_propose", source=POLICY)["id"]
+        source = f"# version {version}{POLICY}"  # an equal policy would not be proposed again
+        id = owners[0].call("policy_propose", source=source)["id"]
         for owner in owners[:-1]:
             owner.call("policy_approve", id=id)
         began = time.perf_counter()

@@ -83,7 +83,8 @@ def test_flags_that_depend_on_the_state_are_not_dropped(laptop: Laptop, folder: 
     assert (again.exit_code, "warning: --reason" in again.stderr) == (0, True)
     assert (folder / "p").read_bytes() == proposal
     laptop.ask("governance", "enable")
-    assert laptop.type("governance", "enable", "--faults=0").exit_code == 1
+    assert laptop.type("governance", "enable", "--faults=0").exit_code == 0
+    assert laptop.type("governance", "enable", "--issuer=home").exit_code == 1
 
 
 @pytest.mark.parametrize(

@@ -74,7 +74,7 @@ def test_the_settings_stay_and_are_completed_again_after_the_template_returns(in
     assert started == ["web", "pod-1"] * 2
     assert [x["name"] for x in invited.ask("b", "agent list")["agents"]] == ["scribe"]
     invited.fails("d", JOIN, 3, "used up")
-    invited.fails("c", "join pods.invite", 1, "already a hive home")
+    invited.fails("c", "join pods.invite --name web", 1, "already a hive home")
 
 
 def test_a_node_that_has_joined_starts_whatever_became_of_its_invite(skew, invited, started):

@@ -50,10 +50,10 @@ def test_a_detached_node_serves_survives_a_second_start_and_stops(home: Path) ->
     assert (up["pid"], up["node"]) == (process_of(home), "laptop")
     told = typed(home, "remember", "Otters hold hands")
     assert told.returncode == 0, told.stderr
-    for words in (["up", "--detach"], ["up"]):
-        second = typed(home, *words)
-        assert (second.returncode, "in use by process" in second.stderr) == (5, True)
-        assert "running already" in second.stderr
+    assert json.loads(typed(home, "up", "--detach", "--json").stdout)["changed"] is False
+    second = typed(home, "up")
+    assert (second.returncode, "in use by process" in second.stderr) == (5, True)
+    assert "running already" in second.stderr
     assert process_of(home) == up["pid"]
     assert "Otters" in typed(home, "recall", "otters").stdout
     assert "running" in typed(home, "restore", str(home)).stderr

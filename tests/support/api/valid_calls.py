@@ -496,6 +496,7 @@ OPERATOR_CALLS = {
     "dashboard_subject_requests": {},
     "dashboard_search": lambda samples: {"text": samples.text, **PAGE},
     "arrivals": PAGE,
+    "compare_settings": {"settings": {"http": ""}},
     "namesakes": {"name": NODE},
     "audit_access": HERE,
     "audit_log": PAGE,
