@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
+from hive.node.monitoring.federation.recovery import unconfirmed_members
 from hive.wire.ids import DeltaId
 
 from .. import homes
@@ -82,11 +83,24 @@ class Backups:
         world.heal()
         for other in (each for each in world.names if each != node):
             await world.restart(other)
+        await self._confirm_issuer(node)
         homes.mark_as_original(world.machines[node])
         stage_backup(home, self._folder(node), lambda message: None)
         previous = swap_in_staged(home)
         assert previous is not None
         return previous
+
+    async def _confirm_issuer(self, node: str) -> None:
+        """A reverted issuer re-enrols nobody until its revocations are confirmed.
+
+        Without a partner, only its operator can do that, as `hive doctor` says.
+        """
+        issuer = self._world.issuer_of(node)
+        if issuer == node or self._session.deployment.has_partners:
+            return
+        waiting_nodes, _ = unconfirmed_members(self._world.node(issuer))
+        if waiting_nodes:
+            await self._session.call(issuer, "confirm_revocations")
 
     @asynccontextmanager
     async def new_identity(self, node: str) -> AsyncIterator[None]:

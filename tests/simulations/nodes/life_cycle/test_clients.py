@@ -308,6 +308,12 @@ FOUND = {
         4 acme-2 replace
         5 bell-1 retire-node
         6 acme-1 forget of=1""",
+    "a node is restored after the revert of an issuer that has no partner": """
+        0 acme-1 deploy shape=lone writer=yes
+        1 acme-1 remember in=acme/shared
+        2 acme-1 revert
+        3 acme-2 backup
+        4 acme-2 restore-backup""",
     "a backup has a queued write that was sent since": """
         1 acme-2 offline at=start
         2 acme-2 remember in=acme/shared queue=yes
