@@ -11,6 +11,8 @@ everywhere. It belongs to no log: its writer is a constant, and `previous` is th
 the edit's signature and receipt, which name its author and node but do not verify. So only the
 organisation's own nodes fetch it from each other.
 
+The parts of a split item (`hive.memory.parts`) get copies of their own, beside that of their head.
+
 A cut-off edit gets such a copy too. An edit that no log has admitted, because it awaits approval or
 is found in a move, has no copy. It is kept as a refused write in its node's outbox.
 """
@@ -34,6 +36,7 @@ from hive.memory.life_cycle import Version
 from hive.memory.reissue import cited_parents
 from hive.wire.ids import DeltaId, digest
 
+SECOND_FORGET_REASON: Final = "edited while it was being forgotten"
 _WRITER: Final = digest("hive/held-edit", b"")
 
 

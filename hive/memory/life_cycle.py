@@ -162,6 +162,10 @@ def key_digest(namespace: str, org: str, key: str) -> bytes:
     return digest("hive/key", f"{namespace} {org} {key}".encode())[:16]
 
 
+def text_digest(text: str) -> bytes:
+    return digest("hive/text", text.encode())[:16]
+
+
 def version_of(
     delta: Delta, body: Body | None, org: str = "", *, is_forgotten: bool = False
 ) -> Version:
@@ -188,7 +192,7 @@ def version_of(
         version = version._replace(
             body=BodyState.STORED,
             key_digest=b"" if key is None else key_digest(header.namespace, org, key),
-            text_digest=digest("hive/text", content.text.encode())[:16],
+            text_digest=text_digest(content.text),
             created_at_ms=min(content.created_at_ms, 2**63 - 1),
             is_removal=content.is_removal,
             first_hint=hints.first,
@@ -238,14 +242,17 @@ def extend(new: Version, replaced: Sequence[Version]) -> list[Version] | None:
     keeps_text = _continues_text(new, parent)
     if not (new.has_body and parent.has_body) or any(each.is_cut_off for each in replaced):
         return None
-    if new.origins or parent.is_relocated or (new.text_hint and not keeps_text):
+    if new.origins or parent.origins or (new.text_hint and not keeps_text):
         return None
     changed = [_replaced(each, new, is_parent=each.id == parent.id) for each in replaced]
     return [*changed, _with_text_of(new, parent) if keeps_text else new]
 
 
 def _continues_text(update: Version, earlier: Version) -> bool:
-    """An equal text is new if the hints say so: another organisation's value came in between."""
+    """An equal text is new if the hints say so.
+
+    Another organisation's value came in between, or a split item has changed in a further part.
+    """
     is_declared_new = bool(update.first_hint) and not update.text_hint
     return update.text_digest == earlier.text_digest and not is_declared_new
 
@@ -292,11 +299,17 @@ def _mark_replaced(versions: dict[DeltaId, Version], in_logs: dict[bytes, list[D
 
 
 def _mark_duplicates(versions: dict[DeltaId, Version], in_logs: dict[bytes, list[DeltaId]]) -> None:
-    """Where two nodes relocated the same version, the first counts until either is replaced."""
-    for copy in [version for version in versions.values() if version.is_relocated]:
+    """Where two nodes reissued the same version, the first counts until either is replaced.
+
+    Two restores under a key need no mark, because a key has only one value.
+    """
+    copies = [x for x in versions.values() if x.is_relocated or (x.origins and not x.key_digest)]
+    for copy in copies:
         ids = dict.fromkeys(id for name in copy.origins for id in in_logs.get(name, ()))
         related = sorted(versions[id] for id in ids)
         equal = [one for one in related if one.signed_ms == copy.signed_ms and one.has_body]
+        if not copy.is_relocated:  # in a move, two updates can share an expired origin
+            equal = [one for one in equal if one.text_digest == copy.text_digest]
         named_hlc = min((one.replaced_hlc for one in equal if one.is_named), default=0)
         for duplicate in equal if named_hlc else equal[1:]:
             replaced_hlc = duplicate.replaced_hlc or named_hlc or duplicate.hlc
@@ -647,6 +660,11 @@ def validity_at(now_ms: int, from_ms: int, until_ms: int, ending: Invalidation |
     return "upcoming" if from_ms > now_ms else "current"
 
 
+def first_with_text(versions: Iterable[Version], wanted_digest: bytes) -> Version | None:
+    """The oldest version that has this text. It is the one that a forget most likely knows."""
+    return min((x for x in versions if x.text_digest == wanted_digest), default=None)
+
+
 def keeps_text_of(edit: Version, id: bytes) -> bool:
     """Whether an update says that it has the text of this version, which need not be known."""
     return bool(edit.text_hint) and (id.startswith(edit.text_hint) or id == edit.replaces[0])
@@ -730,7 +748,7 @@ def with_provisional(
         last_hlc = max(new.hlc, last_hlc + 1)
         replaces[:1] = [current.id] if current and replaces else replaces[:1]
         new = new._replace(hlc=last_hlc, text_hlc=last_hlc, replaces=tuple(replaces))
-        if parent and (new.text_hint or new.text_digest == parent.text_digest):
+        if parent and (new.text_hint or _continues_text(new, parent)):
             new = _with_text_of(new, parent)
         if new.text_hint in hinted:
             new = _with_text_of(new, versions[hinted[new.text_hint]])

@@ -17,7 +17,9 @@ from typing import Any, Final
 PARTS_FIELD: Final = "hive_parts"
 PART_SUFFIX: Final = ".part"
 PART_CHARACTERS: Final = 16 * 1_024
-_ADAPTERS: Final = ("adk.memory", "anthropic.files", "langgraph.store", "openai.session")
+FILES: Final = "anthropic.files"
+"""The memory tool's kind. It replaces a file only to edit it, and never by an unconditional put."""
+_ADAPTERS: Final = ("adk.memory", FILES, "langgraph.store", "openai.session")
 
 _PART_KEY: Final = re.compile(r"(\0(.*)\0[0-9]+/[0-9a-f]{32}/)([0-9]{1,9})", re.DOTALL)
 

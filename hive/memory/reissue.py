@@ -37,7 +37,12 @@ from hive.memory.deltas.expiry import (
 )
 from hive.memory.deltas.joined import Joined
 from hive.memory.deltas.run import Run
-from hive.memory.deltas.version_hints import hints_in, with_hints
+from hive.memory.deltas.version_hints import (
+    hints_in,
+    repeated_hint,
+    with_hints,
+    with_repeated_hint,
+)
 from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, digest
 
@@ -181,7 +186,9 @@ def _body(original: Delta, current_id: CurrentId) -> Body:
             created_at_ms=content.created_at_ms or first_signed_ms(original.header),
             supersedes=content.supersedes and current_id(content.supersedes),
         )
-        return body_for(content, with_hints(salt, hints_in(body.salt)))
+        if (hints := hints_in(body.salt)).first:
+            salt = with_repeated_hint(with_hints(salt, hints), repeated_hint(body.salt))
+        return body_for(content, salt)
     if isinstance(body, InvalidateBody):
         # 0 means the signed time.
         until_ms = body.valid_until_ms or first_signed_ms(original.header)

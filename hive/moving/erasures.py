@@ -27,11 +27,12 @@ from hive.memory.deltas.delta import PERMANENT_KINDS, SALT_BYTES, Delta, Kind
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.forget_marks import covers_late_edits, ending, holding, is_ending
 from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.version_hints import TEXT_BYTES, repeated_hint
 from hive.memory.held_edits import is_worth_holding
 from hive.memory.life_cycle import BodyState, Version, late_edits, resolve, with_provisional
 from hive.memory.moved import FORGOTTEN_BEFORE_MOVE, Tombstone
 from hive.memory.namespaces import prefixes_of
-from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
+from hive.memory.reissue import cited_parents, first_signed_ms, former_ids, origins_of
 from hive.moving.reissues import Reissues
 from hive.node import clocks
 from hive.node.concurrency.pacing import paced_map
@@ -126,11 +127,20 @@ class Erasures:
         for id in sorted(ended - self._entries.forgotten):
             life = await self._old.lives.of(id, whole=True)
             versions = (x._replace(is_forgotten=x.id in ended) for x in life.versions)
-            is_update = partial(may_be_update, self._old.store.delta, life)
+            is_update = partial(may_be_update, self._old.store, self._old.store.delta, life)
             late = set(late_edits(versions, lambda version: True, is_update))
             afterwards = with_provisional(life, (), ended).versions
-            found |= {version.id: version for version in afterwards if version.id in late}
+            hints = {x.id[:TEXT_BYTES] for x in afterwards if x.id in ended}
+            for version in (x for x in afterwards if x.id in late):
+                is_forgotten = version.is_forgotten or self._repeated_hint(version) in hints
+                found[version.id] = version._replace(is_forgotten=is_forgotten)
         return found
+
+    def _repeated_hint(self, edit: Version) -> bytes:
+        """That of the update which introduced the edit's text."""
+        source = self._old.store.delta(DeltaId(edit.text_id))
+        body = views.body_of(source.delta) if source else None
+        return repeated_hint(body.salt) if body else b""
 
     def moved_without_tombstones(self) -> set[bytes]:
         """The old identities of the nodes whose move wrote no tombstones."""
@@ -292,14 +302,21 @@ class Erasures:
         if not reissue.delta.body or self._new.retention.has_ended(reissue.delta.header):
             return
         call = await self._reissues.forgetter([reissue])
-        position = self._erased_scope_position(reissue)
         for namespace, draft in forgetting([reissue], ERASED_DURING_MOVE):
-            await call.write(namespace, [ending(draft, position) if position else draft])
+            await call.write(namespace, [self._marked(reissue, draft)])
         if (held := self._new.store.delta(reissue.delta.id)) and held.delta.body:
             raise StateError(
                 f"re-issue {reissue.delta.id.hex()[:12]} of an erased memory was not forgotten",
                 hint="ask the organisation's operator to run `hive forget` with this id",
             )
+
+    def _marked(self, reissue: Held, forget: Draft) -> Draft:
+        """Repeats the old forget's mark, because the first node may have moved a late edit."""
+        position = self._erased_scope_position(reissue)
+        originals = former_ids(reissue.delta.header)
+        if position or any(map(self._was_ended, originals)):
+            return ending(forget, position)
+        return holding(forget) if any(map(self._was_covered, originals)) else forget
 
     def _erased_scope_position(self, reissue: Held) -> int:
         """Where its new namespace has the id of a scope that the old node erased; 0 if nowhere."""

@@ -35,8 +35,8 @@ def test_a_following_node_keeps_its_edit_after_a_forget_by_content(run, is_forgo
     @run
     async def scenario(world):
         first, second = (partial(world.call, name) for name in BELL)
-        edited, retagged, ended = [
-            (await first("remember", text=f"gate code {n}", tags=["draft"]))["id"] for n in range(3)
+        edited, retagged, ended, reverted = [
+            (await first("remember", text=f"gate code {n}", tags=["draft"]))["id"] for n in range(4)
         ]
         await world.settle()
         world.partition("bell-2")
@@ -44,6 +44,8 @@ def test_a_following_node_keeps_its_edit_after_a_forget_by_content(run, is_forgo
         await second("update", id=edited, tags=["final"])
         await second("update", id=retagged, tags=["final"])
         await second("update", id=ended, text="gate code 7")
+        await second("update", id=reverted, text="another wording")
+        await second("update", id=reverted, text="gate code 3")
         if not is_forgotten_first:
             await move_first_node(world)
         await first("forget", ids=[ended])
@@ -61,3 +63,30 @@ def test_a_following_node_keeps_its_edit_after_a_forget_by_content(run, is_forgo
         assert [(x["text"], x["tags"]) for x in listed] == [("signed offer", ["final"])]
         await second("compact")
         assert not world.files_containing("bell-2", "gate code")
+
+
+def test_a_forget_that_only_the_following_node_knew_reaches_the_first_nodes_edits(run):
+    @run
+    async def scenario(world):
+        first, second = (partial(world.call, name) for name in BELL)
+        plain = (await first("remember", text="gate code 1"))["id"]
+        keyed = (await first("remember", text="gate code 2", key="gate"))["id"]
+        replaced = (await first("remember", text="gate code 3", key="door"))["id"]
+        draft = (await first("remember", text="gate code 4", tags=["draft"]))["id"]
+        await world.settle()
+        world.partition("bell-2")
+        await second("forget", ids=[plain, keyed, replaced])
+        await second("forget_matching", tags=["draft"])
+        await first("update", id=plain, text="gate code 5")
+        await first("update", id=keyed, text="gate code 6")
+        await first("remember", text="a new door", key="door")
+        await first("update", id=draft, text="signed offer", tags=["final"])
+        await move_first_node(world)
+        world.heal()
+        await follow(world)
+        await world.advance(15)
+        for name, node in zip(BELL, (first, second), strict=True):
+            assert [x["text"] for x in (await node("list"))["memories"]] == ["a new door"]
+            assert [x["text"] for x in (await node("cut_off_list"))["entries"]] == ["signed offer"]
+            await node("compact")
+            assert not world.files_containing(name, "gate code")

@@ -23,6 +23,7 @@ from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import Held, State
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
+from hive.node.erasure.split_items import text_of_part, texts_listed_by
 from hive.node.presentation import views
 from hive.protocol.persistence.cut_off import is_by_expelled, predecessors
 from hive.protocol.ports import CutOff, Position
@@ -158,6 +159,13 @@ async def cut_off_with_key(call: Call, namespace: str, key: str) -> list[Held]:
         return delta.header.namespace == namespace and content is not None and content.key == key
 
     return list(map(as_held, await restorable(call, namespace, has_key)))
+
+
+async def with_parts(call: Call, named: list[CutOff]) -> list[CutOff]:
+    """Adds the cut-off parts of the split items whose heads these are."""
+    if not (texts := texts_listed_by(kept.delta for kept in named)):
+        return named
+    return [*await restorable(call, "", lambda delta: text_of_part(delta) in texts), *named]
 
 
 def _is_absent_or_void(call: Call, id: DeltaId) -> bool:

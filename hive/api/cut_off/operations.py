@@ -26,7 +26,7 @@ from hive.api.calls.drafts import forgetting, require_forgettable
 from hive.api.calls.later_rights import can_grant, extend_agents
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
-from hive.api.cut_off.lookup import as_held, find_cut_off, is_adoptable, restorable
+from hive.api.cut_off.lookup import as_held, find_cut_off, is_adoptable, restorable, with_parts
 from hive.api.cut_off.restoring import Restoration, restored_as, with_targets
 from hive.api.durability import recent_writes
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
@@ -258,7 +258,7 @@ async def _select(
     if ids:
         find = partial(find_cut_off, call, with_expelled=with_expelled)
         named = await paced_map(lambda id: _require_text(call, find(id)), ids)
-        return list({kept.delta.id: kept for kept in named}.values()), False
+        return list({kept.delta.id: kept for kept in await with_parts(call, named)}.values()), False
     matches = _filter(call, prefix, author, with_restored=not is_restore)
     held_ids: list[DeltaId] = []
 

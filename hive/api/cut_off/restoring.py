@@ -16,8 +16,8 @@ What becomes of each part of the original:
 - A forget: repeated for the targets that the original erased here.
 
 The re-issue's signed header names its original, so a second restore does nothing on any node that
-has the re-issue. Two nodes that restore at the same moment make two re-issues; a forget of either
-the original or a re-issue reaches both.
+has the re-issue. Two nodes that restore at the same moment make two re-issues. They are one memory,
+which is listed once, and a forget of either the original or a re-issue reaches both.
 
 After the keep period, an old id still leads to the re-issue on its organisation's nodes, but
 lineage shows it as unavailable.

@@ -3,7 +3,7 @@
 `hive.memory.life_cycle.late_edits` has the rule. Every node of the organisation that stores both
 the forget and such an update writes a second, ordinary forget. So every holder erases the update,
 whatever its release, and receipts and bundles can prove it. The second forget names only the late
-edits, so a newer put of their key stays.
+edits, so a newer put of their key stays. The edit of a split item takes its new parts with it.
 
 After a forget by content, the node first stores a copy of the edit that no read returns: see
 `hive.memory.held_edits`.
@@ -22,6 +22,7 @@ from hive.api.calls.admission import decide
 from hive.api.calls.call import OPERATOR, Call, SharedState
 from hive.api.erasure.leftovers import Leftovers
 from hive.api.erasure.rights import forgettable
+from hive.api.erasure.split_edits import SplitEdits
 from hive.api.erasure.steps.checking import check, plan_forget
 from hive.api.erasure.steps.plan import Selection
 from hive.api.erasure.steps.writing import write
@@ -32,11 +33,12 @@ from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.version_hints import is_marked_update
-from hive.memory.held_edits import held_copy_of, is_worth_holding
+from hive.memory.held_edits import SECOND_FORGET_REASON, held_copy_of, is_worth_holding
 from hive.memory.life_cycle import Life, Version, late_edits
 from hive.memory.reissue import drop_target
 from hive.node.concurrency.pacing import paced_map
-from hive.node.erasure.remains import covering_forgets, is_ended, may_be_update
+from hive.node.erasure.remains import covering_forgets, has_forgotten_text, is_ended, may_be_update
+from hive.node.erasure.split_items import is_file
 from hive.node.erasure.withdrawals import is_withdrawn
 from hive.node.node import Node
 from hive.node.presentation import views
@@ -47,7 +49,6 @@ from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.store.import_log import ImportLog
 from hive.wire.ids import DeltaId, RecordId
 
-REASON: Final = "edited while it was being forgotten"
 FIRST_PAUSE_S: Final = 0.5
 PAUSE_S_MAX: Final = 60
 BATCH_COUNT: Final = 512
@@ -65,8 +66,10 @@ class _LateEdit(NamedTuple):
     """Only forgets by content cover it."""
     is_own_case: bool
     """This node wrote the first forget."""
-    to_copy: Sequence[Version]
-    """The latest versions with its text, if it is held. One may be a put."""
+    to_copy: Sequence[DeltaId]
+    """The latest versions with its text, and their parts, if it is held. One may be a put."""
+    parts: Sequence[Held]
+    """The parts of its text, if it is split and no surviving version has that text too."""
 
 
 class LateEdits:
@@ -122,12 +125,15 @@ class LateEdits:
         if not edit or node.trust.org_of(RecordId(edit.delta.header.leaf)) != node.own.org:
             return None
         content = views.content_in(edit.delta)
-        return edit if content and (content.key is None or is_marked_update(edit.delta)) else None
+        if content is None:
+            return None
+        is_update = content.key is None or is_marked_update(edit.delta) or is_file(edit.delta)
+        return edit if is_update else None
 
     async def _forget_if_late(self, candidates: Sequence[Held]) -> list[DeltaId]:
         """They have one namespace and one author. Returns those that wait for another node."""
         edits = await self._late_among(candidates)
-        await self._hold(list({x.id: None for edit in edits for x in edit.to_copy}))
+        await self._hold(list({id: None for edit in edits for id in edit.to_copy}))
         until_s = trio.current_time() - HOLD_WAIT_S
         waiting = {
             edit.version.id
@@ -155,7 +161,7 @@ class LateEdits:
 
     async def _late_in(self, life: Life, candidates: dict[DeltaId, Held]) -> list[_LateEdit]:
         node = self._node
-        is_update = partial(may_be_update, node.store.delta, life)
+        is_update = partial(may_be_update, node.store, node.store.delta, life)
         forgets = {x.id: covering_forgets(node.store, x) for x in life.versions if x.is_forgotten}
         covered = set(late_edits(life.versions, lambda x: bool(forgets[x.id]), is_update))
         erased = set(late_edits(life.versions, partial(is_ended, node.store), is_update))
@@ -164,20 +170,25 @@ class LateEdits:
                 base = replaced_by(candidates[id].delta.header)[0]
                 erased.update(late_edits(life.versions, partial(_has_id, base), is_update))
         writers = {forget.delta.header.writer for some in forgets.values() for forget in some}
-        latest_by_text: dict[bytes, list[Version]] = defaultdict(list)
+        late = [x for x in life.versions if x.id in covered or x.id in erased]
+        edits = [(held, version) for version in late if (held := candidates.get(version.id))]
+        latest_by_text: dict[bytes, list[DeltaId]] = defaultdict(list)
         for version in filter(is_worth_holding, life.versions):
-            latest_by_text[version.text_id].append(version)
+            if not has_forgotten_text(node.store, node.store.delta, version):
+                latest_by_text[version.text_id].append(version.id)
+        split = await SplitEdits.of(node, life, late)
         return [
             _LateEdit(
                 held,
                 version,
                 is_held=version.id not in erased,
                 is_own_case=node.own.inception in (writers or {held.delta.header.writer}),
-                to_copy=() if version.id in erased else latest_by_text[version.text_id],
+                to_copy=()
+                if version.id in erased
+                else split.with_parts(held, latest_by_text[version.text_id]),
+                parts=split.unshared_parts(held),
             )
-            for version in life.versions
-            if version.id in covered or version.id in erased
-            if (held := candidates.get(version.id))
+            for held, version in edits
         ]
 
     async def _was_imported(self, edit: Held) -> bool:
@@ -223,13 +234,16 @@ class LateEdits:
             edits = [x for x in edits if x.is_own_case and x.version.id not in requested]
         if not edits:
             return
-        selection = Selection(Leftovers(call), forgettable(call, [edit.held for edit in edits]))
+        parts = {part.delta.id: part for edit in edits for part in edit.parts}
+        entries = [*(edit.held for edit in edits), *parts.values()]
+        selection = Selection(Leftovers(call), forgettable(call, entries))
         selection.holds_late_edits = edits[0].is_held
         selection.alone = {x.version.id for x in edits if x.is_held or x.version.key_digest}
+        selection.alone.update(parts)
         await node.writes.wait_for_log(call.agent, namespace)
         try:
             async with self._shared.editing:
-                plan = await plan_forget(call, selection, REASON)
+                plan = await plan_forget(call, selection, SECOND_FORGET_REASON)
                 await check(call, plan, dry_run=False)
                 await write(call, plan)
         except Refused as error:

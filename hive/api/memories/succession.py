@@ -16,8 +16,9 @@ from hive.memory.deltas.delta import PARENT_COUNT_MAX, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
-from hive.memory.deltas.version_hints import hints_in, with_hints
+from hive.memory.deltas.version_hints import hints_in, with_hints, with_repeated_hint
 from hive.memory.life_cycle import Life, Version
+from hive.node.erasure.split_items import parts_prefix_of
 from hive.node.presentation import views
 from hive.protocol.erasure.deadlines import VERSION_COUNT_MAX
 from hive.wire.clock import hlc_wall_ms
@@ -107,6 +108,7 @@ async def successor(
     """
     assert life.current is not None
     old, others = _dated(current), []
+    is_new_text = is_new_text or parts_prefix_of(new) != parts_prefix_of(old)
     hints = life.hints_after(life.current, keeps_text=new.text == old.text and not is_new_text)
     if new.expires_at_ms:
         await _require_may_erase(call, current, new.expires_at_ms)
@@ -122,12 +124,18 @@ async def successor(
     return replace(draft, body=replace(draft.body, salt=with_hints(draft.body.salt, hints)))
 
 
-def marked_as_update(draft: Draft) -> Draft:
-    """Tells an update from a put, so that a concurrent forget erases it."""
+async def marked_as_update(call: Call, life: Life, draft: Draft) -> Draft:
+    """Adds what a concurrent forget must know: that it is no put, and whose text it returns to.
+
+    The head of a split item has only the start of its text, so it is not compared.
+    """
     content = content_of(draft.body)
-    if content is None or content.key is None:
-        return draft
-    salt = with_hints(draft.body.salt, hints_in(draft.body.salt)._replace(is_update=True))
+    assert content is not None
+    hints = hints_in(draft.body.salt)
+    salt = with_hints(draft.body.salt, hints._replace(is_update=content.key is not None))
+    if hints.first and not (hints.text or parts_prefix_of(content)):
+        earlier = await call.node.lives.first_with_text(life, content.text)
+        salt = with_repeated_hint(salt, earlier.id) if earlier else salt
     return replace(draft, body=replace(draft.body, salt=salt))
 
 

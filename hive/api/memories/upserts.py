@@ -44,7 +44,7 @@ from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
-from hive.memory.parts import is_adapter_namespace, listed_parts
+from hive.memory.parts import is_adapter_namespace
 from hive.memory.reissue import first_signed_ms
 from hive.node.concurrency.pacing import paced_map
 from hive.trust.records import chain_digest
@@ -262,7 +262,7 @@ class Batch:
             put.draft = await succeed(self._call, life, current, content, put.parents)
             put.replaces = current.delta.id if put.draft else None
             if put.draft and _is_adapter_edit(self._namespace, put.item):
-                put.draft = marked_as_update(put.draft)
+                put.draft = await marked_as_update(self._call, life, put.draft)
         elif not self._once:
             raise Conflict(
                 f"the key {key[:ECHO_MAX]!r} already has a memory, {current.delta.id.hex()[:12]}",
@@ -295,14 +295,8 @@ class Batch:
 
 
 def _is_adapter_edit(namespace: str, item: Item) -> bool:
-    """An adapter edits an item by a put with `if_version`, so that put repeats most of its text.
-
-    A split item does not count: its parts are plain puts, and would stay without their head.
-    """
-    if item.get("if_version") is None or not is_adapter_namespace(namespace):
-        return False
-    _, part_count = listed_parts(item.get("metadata") or {})
-    return not part_count
+    """An adapter edits an item by a put with `if_version`, so that put repeats most of its text."""
+    return item.get("if_version") is not None and is_adapter_namespace(namespace)
 
 
 def _keep_first_date(put: Put, field: str, life: Life, newest: Held | None) -> None:

@@ -59,7 +59,7 @@ from hive.protocol.ports import StoreReader, replaced_by, standing_for
 from hive.wire.clock import hlc_wall_ms
 
 FILE_NAME: Final = "graph.sqlite3"
-VERSION: Final = 7
+VERSION: Final = 8
 """A file of another version is rebuilt. Raise it when the schema or the indexed bodies change."""
 VERSION_WITH_GAPS: Final = -VERSION
 """The version while `ahead` has rows, which a release without that table would index twice."""

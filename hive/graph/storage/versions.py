@@ -67,6 +67,7 @@ CREATE INDEX versions_by_blinded_id ON versions (substr(blinded_id, 1, 6));
 CREATE INDEX versions_by_row ON versions (row) WHERE {_STORED};
 CREATE INDEX versions_by_key ON versions (key_digest, family) WHERE {_STORED};
 CREATE INDEX versions_by_author ON versions (family, author, expires_at_ms) WHERE {_STORED};
+CREATE INDEX replaced_texts ON versions (family, text_digest, hlc) WHERE {_STORED} AND replaced_hlc;
 CREATE INDEX decisive_versions ON versions (family) WHERE {_DECISIVE};
 CREATE INDEX irregular_versions ON versions (family, hlc) WHERE {_IRREGULAR};
 CREATE INDEX marked_versions ON versions (family, marks, hlc) WHERE marks;
@@ -204,6 +205,13 @@ class VersionTable:
 
     def first(self, family: int) -> list[Version]:
         return self._select("WHERE family = ? ORDER BY hlc LIMIT 1", family)
+
+    def replaced_with_text(self, id: bytes, text_digest: bytes) -> list[Version]:
+        """The oldest replaced version with this text in a version's family, if there is one."""
+        clause = f"""INDEXED BY replaced_texts WHERE {_STORED} AND replaced_hlc
+            AND family = (SELECT family FROM versions WHERE id = ?) AND text_digest = ?
+            ORDER BY hlc LIMIT 1"""
+        return self._select(clause, id, text_digest)
 
     def marked(self, family: int) -> list[Version]:
         """The versions with marks or sources. No other mark can crowd out an invalidation, and

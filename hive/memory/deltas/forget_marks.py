@@ -8,8 +8,9 @@ was written without this mark.
 The mark is `hive/ends/v1` and one byte. In a subject erasure of a scope, that byte is the position
 of the scope's segment in the namespace, counted from 0. Otherwise it is 0, as no scope comes first.
 
-In an adapter's namespace the mark counts only if `del` follows it. Older nodes write the mark
-without that, also when the memory tool renames a file, which must not erase a concurrent edit.
+In an adapter's namespace the mark ends a memory only if `del` follows it. Older nodes write the
+mark without that, and also when the memory tool renames a file. Nobody can tell such a rename from
+a deletion, so a concurrent edit is held for review.
 
 A forget by text, tag, kind or metadata has the mark `hive/holds/v1` instead. Its filter may not
 match an update that it did not know, so that is kept for review (`hive.memory.held_edits`).
@@ -53,7 +54,12 @@ def is_ending(delta: Delta) -> bool:
 
 def covers_late_edits(delta: Delta) -> bool:
     """Whether `ending` or `holding` marked this delta."""
-    return is_ending(delta) or bool(_after(_HOLDING_MARK, delta))
+    return bool(_after(_MARK, delta) or _after(_HOLDING_MARK, delta))
+
+
+def may_be_rename(delta: Delta) -> bool:
+    """Whether an older node marked this delta in an adapter's namespace."""
+    return bool(_after(_MARK, delta)) and not is_ending(delta)
 
 
 def erased_scope_position(delta: Delta) -> int:

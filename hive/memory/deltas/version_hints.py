@@ -13,6 +13,11 @@ first version as replaced.
 A version with a key is either a put or an update, which `update` or an adapter's edit writes. The
 latter has 48 minus the number in that byte. A node that does not know this mark reads that as 0.
 
+An update can return to the text of an earlier version. That text counts as new, so it inherits no
+invalidation. But a forget must recognise it after the earlier version is erased. So the first 4
+bytes of that version's id follow the hints, and 96 bits stay random. Nothing flags these bytes:
+they count only if they match a version of the same memory.
+
 A stored update may have a wholly random salt, without hints. Such an update keeps a text if the two
 texts are equal or, once the earlier one is erased, if its `created_at_ms` is the time at which an
 earlier version was signed.
@@ -35,6 +40,7 @@ _COUNT_ZERO: Final = ord("1")
 _FIRST_AT: Final = len(_LABEL) + 1
 _TEXT_AT: Final = _FIRST_AT + FIRST_BYTES
 _END: Final = _TEXT_AT + TEXT_BYTES
+_REPEATED_END: Final = _END + TEXT_BYTES
 
 
 class Hints(NamedTuple):
@@ -69,6 +75,15 @@ def is_marked_update(delta: Delta) -> bool:
         return hints_in(parse_body_untrusted(delta.header.kind, delta.body).salt).is_update
     except MalformedFrame:
         return False
+
+
+def repeated_hint(salt: bytes) -> bytes:
+    """A prefix of the id of the version whose text an update returns to, or else random bytes."""
+    return salt[_END:_REPEATED_END]
+
+
+def with_repeated_hint(salt: bytes, id: bytes) -> bytes:
+    return salt[:_END] + id[:TEXT_BYTES] + salt[_REPEATED_END:]
 
 
 def with_hints(salt: bytes, hints: Hints) -> bytes:

@@ -7,14 +7,18 @@ from itertools import islice
 from typing import Final
 
 from hive.memory.deltas.delta import Delta
-from hive.memory.deltas.forget_marks import covers_late_edits, is_ending
+from hive.memory.deltas.forget_marks import covers_late_edits, is_ending, may_be_rename
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.version_hints import is_marked_update
 from hive.memory.held_edits import is_held_copy
 from hive.memory.life_cycle import Life, Version
-from hive.node.erasure.split_items import Memories, with_whole_items
+from hive.node.erasure.split_items import Memories, is_file, with_whole_items
+from hive.protocol.erasure.by_content import returns_to_forgotten_text
 from hive.protocol.ports import CutOff, StoreReader, all_cut_offs, binding_forgets
 from hive.wire.ids import DeltaId
+
+Get = Callable[[DeltaId], Held | None]
+"""Finds a stored delta, or perhaps a queued one."""
 
 _TIED_COUNT_MAX: Final = 8
 """More than the cut-off entries that have the same timestamp."""
@@ -47,7 +51,7 @@ def is_ended(store: StoreReader, version: Version) -> bool:
     return any(is_ending(forget.delta) for forget in covering_forgets(store, version))
 
 
-def may_be_update(get: Callable[[DeltaId], Held | None], life: Life, version: Version) -> bool:
+def may_be_update(store: StoreReader, get: Get, life: Life, version: Version) -> bool:
     """For `hive.memory.life_cycle.late_edits`: False for a put.
 
     A version without a body has either expired, or was erased for keeping a forgotten text. Only
@@ -55,8 +59,29 @@ def may_be_update(get: Callable[[DeltaId], Held | None], life: Life, version: Ve
     """
     if not version.has_body:
         return not life.has_expired(version)
-    held = get(version.id)
-    return held is not None and is_marked_update(held.delta)
+    if (held := get(version.id)) is None:
+        return False
+    if is_marked_update(held.delta):
+        return True
+    return is_file(held.delta) and not _follows_older_forget(store, life, version)
+
+
+def _follows_older_forget(store: StoreReader, life: Life, edit: Version) -> bool:
+    """An older node does not mark a file's edit. If the forget is as old, the edit must stay.
+
+    It may have survived that forget long before the upgrade.
+    """
+    while edit.replaces and (base := life.get(edit.replaces[0])) and base.is_forgotten:
+        if forgets := covering_forgets(store, base):
+            return all(may_be_rename(forget.delta) for forget in forgets)
+        edit = base
+    return False
+
+
+def has_forgotten_text(store: StoreReader, get: Get, edit: Version) -> bool:
+    """Whether the update that introduced an edit's text has returned to a forgotten text."""
+    source = get(DeltaId(edit.text_id))
+    return source is not None and returns_to_forgotten_text(store, source.delta)
 
 
 def held_copies(store: StoreReader, versions: Iterable[Version]) -> list[CutOff]:

@@ -9,15 +9,17 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import chain
 from os.path import commonprefix
+from string import digits
 from typing import Final, NamedTuple, Protocol
 
 import trio
 
 from hive.errors import StoreError
-from hive.memory.deltas.bodies import may_have_key
+from hive.memory.deltas.bodies import Content, may_have_key
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held, State
-from hive.memory.parts import PART_SUFFIX, item_key, parts_prefix
+from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.parts import FILES, PART_SUFFIX, PARTS_FIELD, item_key, listed_parts, parts_prefix
 from hive.memory.queries.filters import RecallFilter
 from hive.node.memories.lives import Lives
 from hive.node.presentation import views
@@ -60,6 +62,35 @@ def is_part(delta: Delta) -> bool:
     if PART_SUFFIX.encode() not in delta.body or (content := views.content_in(delta)) is None:
         return False
     return item_key(delta.header.namespace, content.kind, content.key) not in (None, content.key)
+
+
+def is_file(delta: Delta) -> bool:
+    """Whether a memory is a version of one of the memory tool's files, and not a further part."""
+    content = views.content_in(delta) if delta.header.namespace.endswith(f"/{FILES}") else None
+    return content is not None and content.kind == FILES and content.key is not None
+
+
+def parts_prefix_of(head: Content) -> str:
+    """The start of the keys of its parts, which depends on its whole text; empty if it has none."""
+    if PARTS_FIELD not in head.metadata:
+        return ""
+    prefix, _ = listed_parts(parse_metadata(head.metadata))
+    return prefix
+
+
+def texts_listed_by(heads: Iterable[Delta]) -> set[tuple[str, str]]:
+    """The split texts of these heads, each as its namespace and the key prefix of its parts."""
+    contents = ((head.header.namespace, views.content_in(head)) for head in heads)
+    listed = ((name, parts_prefix_of(content)) for name, content in contents if content)
+    return {(name, prefix) for name, prefix in listed if prefix}
+
+
+def text_of_part(delta: Delta) -> tuple[str, str] | None:
+    """The split text that a part continues, as in `texts_listed_by`; None for any other delta."""
+    content = views.content_in(delta) if is_part(delta) else None
+    if content is None or content.key is None:
+        return None
+    return delta.header.namespace, content.key.rstrip(digits)
 
 
 async def pieces_of(

@@ -7,10 +7,18 @@ from functools import partial
 from typing import TypeVar
 
 from hive.graph.life_cycle.lives import ALL, LifeReader
+from hive.graph.storage.deltas import intact_body
 from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
-from hive.memory.life_cycle import Life, key_digest
+from hive.memory.life_cycle import (
+    Life,
+    Version,
+    first_with_text,
+    key_digest,
+    text_digest,
+    version_of,
+)
 from hive.memory.reissue import origins_of
 from hive.node import clocks
 from hive.node.coordination.key_order import KeyOrder
@@ -85,6 +93,29 @@ class Lives:
             return [reader.of_key(namespace, each, ALL if whole else 0) for each in digests]
 
         return await self.read(namespace, look_up, org=org, is_quick=len(keys) == 1 and not whole)
+
+    async def first_with_text(self, life: Life, text: str) -> Version | None:
+        """The oldest version that had this text before the current one.
+
+        `life` has just been read, and need not be whole.
+        """
+        current = life.current
+        if current is None or not current.replaces:
+            return None
+        wanted = text_digest(text)
+        indexed = await self._graph.read_always(
+            lambda index: index.versions.replaced_with_text(current.id, wanted),
+            is_quick=True,
+            need=Need(()),
+        )
+        return first_with_text([*map(self._with_digest, life.versions), *indexed], wanted)
+
+    def _with_digest(self, version: Version) -> Version:
+        """The index has no row for a memory whose only updates are queued."""
+        is_known = version.text_digest or not version.has_body
+        if is_known or (held := self._graph.stored_deltas.delta(version.id)) is None:
+            return version
+        return version_of(held.delta, intact_body(held.delta))
 
     async def superseded(self, stored: Sequence[Held]) -> set[int]:
         """The rows of the memories among these deltas that a later version has replaced."""

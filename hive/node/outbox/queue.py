@@ -21,7 +21,8 @@ from hive.memory.namespaces import prefixes_of
 from hive.memory.reissue import is_copy_of
 from hive.node import clocks
 from hive.node.approvals.held_review import Reviewing
-from hive.node.erasure.remains import is_ended, may_be_update
+from hive.node.erasure.remains import has_forgotten_text, is_ended, may_be_update
+from hive.node.erasure.split_items import text_of_part, texts_listed_by
 from hive.node.erasure.withdrawals import is_withdrawn
 from hive.node.outbox.families import Families
 from hive.policy.actions import Proposal
@@ -269,8 +270,15 @@ class Outbox:
             edit
             for life in wholes
             for edit in late_edits(
-                life.versions, has_ended, partial(may_be_update, self._get, life)
+                life.versions, has_ended, partial(may_be_update, node.store, self._get, life)
             )
+        }
+        reverted = {
+            version.id
+            for life in wholes
+            if any(version.is_forgotten for version in life.versions)
+            for version in life.versions
+            if version.id in self.entries and has_forgotten_text(node.store, self._get, version)
         }
         for each in based:
             family, write = families[each.id], each.write
@@ -278,17 +286,25 @@ class Outbox:
             held = erasable(node.store, self.real_id(each.base)) if each.base else None
             is_gone = base.is_forgotten if base else held and held.state is State.FORGOTTEN
             is_gone = is_gone and not (held and is_withdrawn(node.store, held))
-            is_gone = is_gone or (held and held.delta.id in missed)
+            is_gone = is_gone or (held and held.delta.id in missed) or each.base in reverted
             is_erased = version.is_forgotten if version else is_gone and not each.content
-            if is_erased or each.id in late:
+            if is_erased or each.id in late or each.id in reverted:
                 erased.append(each.id)
             elif is_gone and not (write.overwrites_until_ms or write.refusal or write.action):
                 overtaken.append(each)
         await self.refuse(overtaken, FORGOTTEN_CONFLICT)
         async with self._lock:
-            await self._erase(
-                [self.entries[id] for id in dict.fromkeys(erased) if id in self.entries]
-            )
+            ended = [self.entries[id] for id in dict.fromkeys(erased) if id in self.entries]
+            await self._erase([*ended, *self._parts_of(ended)])
+
+    def _parts_of(self, heads: Sequence[Queued]) -> list[Queued]:
+        """The queued parts of split items that only these writes list."""
+        if not (texts := texts_listed_by(head.held.delta for head in heads)):
+            return []
+        ids = {head.id for head in heads}
+        others = [queued for queued in self.entries.values() if queued.id not in ids]
+        texts -= texts_listed_by(queued.held.delta for queued in others)
+        return [queued for queued in others if text_of_part(queued.held.delta) in texts]
 
     def _get(self, id: DeltaId) -> Held | None:
         return queued.held if (queued := self.entries.get(id)) else self._node.store.delta(id)

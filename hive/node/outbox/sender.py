@@ -36,6 +36,7 @@ from hive.node.approvals.pending_writes import request_approval
 from hive.node.captures.capture_history import is_captured
 from hive.node.captures.privacy import require_private
 from hive.node.erasure.remains import covering_forgets, remains_of, versions_of
+from hive.node.erasure.split_items import is_file
 from hive.node.facades.network import Network
 from hive.node.memories.admission import (
     Admitting,
@@ -315,7 +316,7 @@ class OutboxSender:
         draft = replace(draft, body=with_new_ends(draft.body, real_id), on_conflict=rule)
         if isinstance(draft.body, ForgetBody):
             return [*await self._further_forgets(queued, draft.body), draft]
-        is_update = not has_key or is_marked_update(queued.held.delta)
+        is_update = not has_key or is_marked_update(queued.held.delta) or is_file(queued.held.delta)
         if is_update and known and not current and covering_forgets(self._node.store, known):
             # Its author has overridden the forget. As an update it would be a late edit again.
             return [as_first_version(draft, queued.held.delta.header)]

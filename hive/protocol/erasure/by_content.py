@@ -7,17 +7,64 @@ versions and the drafts that await approval, so it decides on those from their h
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from hive.errors import MalformedFrame
 from hive.memory.deltas.authoring import Draft
-from hive.memory.deltas.bodies import content_of, parse_body_untrusted
+from hive.memory.deltas.bodies import ForgetBody, content_of, parse_body_untrusted
 from hive.memory.deltas.delta import Delta, Header, Kind
 from hive.memory.deltas.forget_marks import covers_late_edits, is_ending
-from hive.memory.deltas.version_hints import hints_in
-from hive.memory.held_edits import held_copy_of
+from hive.memory.deltas.version_hints import hints_in, repeated_hint
+from hive.memory.held_edits import SECOND_FORGET_REASON, held_copy_of
 from hive.memory.reissue import drop_target, origins_in, origins_of
 from hive.protocol.core import Core
+from hive.protocol.ports import StoreReader, binding_forgets
 from hive.wire.ids import DeltaId, RecordId
+
+_MATCH_COUNT_MAX: Final = 8
+"""More than the stored ids that start with the same four bytes."""
+
+
+def returns_to_forgotten_text(store: StoreReader, edit: Delta) -> bool:
+    """Whether an update says that its text is that of a version which a user has forgotten.
+
+    A second forget does not count, because nobody has judged the text that it erases.
+    """
+    try:
+        return _names_forgotten(store, parse_body_untrusted(edit.header.kind, edit.body).salt)
+    except MalformedFrame:
+        return False
+
+
+def _names_forgotten(store: StoreReader, salt: bytes) -> bool:
+    first_hint = hints_in(salt).first
+    ids = store.ids_with_prefix(repeated_hint(salt), _MATCH_COUNT_MAX) if first_hint else ()
+    return any(
+        _has_first_forget(store, held.delta) and _descends_from(store, held.delta, first_hint)
+        for held in filter(None, map(store.delta, ids))
+    )
+
+
+def _has_first_forget(store: StoreReader, version: Delta) -> bool:
+    forgets = (store.delta(forget.forgetting) for forget in binding_forgets(store, version))
+    return any(
+        ForgetBody.from_body_untrusted(held.delta.body).reason != SECOND_FORGET_REASON
+        for held in forgets
+        if held and covers_late_edits(held.delta)
+    )
+
+
+def _descends_from(store: StoreReader, version: Delta, first_hint: bytes) -> bool:
+    """It reads only headers, which outlive their bodies."""
+    while True:
+        header = version.header
+        names = version.id, *(origin.id for origin in origins_of(header))
+        if any(id.startswith(first_hint) for id in names):
+            return True
+        has_base = header.kind == Kind.SUPERSEDE and header.parents
+        if not (base := store.delta(DeltaId(header.parents[0])) if has_base else None):
+            return False
+        version = base.delta
 
 
 def is_forgotten_by_content(core: Core, id: DeltaId, like: Header) -> bool:
@@ -38,7 +85,7 @@ def is_draft_to_hold(core: Core, draft: Draft) -> bool:
     if not (content and content.supersedes) or content.is_removal or origins_in(draft.parents):
         return False
     base = _stored(core, content.supersedes)
-    is_new = not hints_in(draft.body.salt).text
+    is_new = not (hints_in(draft.body.salt).text or _names_forgotten(core.reader, draft.body.salt))
     return is_new and base is not None and is_forgotten_by_content(core, base.id, base.header)
 
 
@@ -64,13 +111,15 @@ def _has_unseen_text(core: Core, edit: Delta) -> bool:
     if content is None or content.is_removal:
         return False
     text_hint = hints_in(body.salt).text
-    is_new = not text_hint
+    source = None if text_hint else edit
     version = edit
     while version.header.kind == Kind.SUPERSEDE and version.header.parents:
         names = version.id, *(origin.id for origin in origins_of(version.header))
-        is_new = is_new or any(id.startswith(text_hint) for id in names)
+        if source is None and any(id.startswith(text_hint) for id in names):
+            source = version
         base = DeltaId(version.header.parents[0])
         if _forgets_of(core, base, edit.header):
+            is_new = source is not None and not returns_to_forgotten_text(core.reader, source)
             return is_new and is_forgotten_by_content(core, base, edit.header)
         if (kept := core.reader.cut_off(base)) is None:
             break

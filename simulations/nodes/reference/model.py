@@ -249,7 +249,20 @@ class Model:
             if each.targets and self.find(each.targets[0]) not in self.holdings.logged:
                 first = min(other for other in versions if other.targets[:1] == each.targets[:1])
                 found.update(other for other in versions if other < first)
-        return found
+        return found | self._duplicates(versions, found)
+
+    def _duplicates(self, versions: list[Write], replaced: set[Write]) -> set[Write]:
+        """Of several copies of a version without a key, the first counts until any is replaced."""
+        copies: dict[tuple[str, int, str], list[Write]] = {}
+        for version in versions:
+            if version.key is None and version in self.readable:
+                name = version.original, version.signed_ms, version.text
+                copies.setdefault(name, []).append(version)
+        return {
+            version
+            for equal in copies.values()
+            for version in (equal[1:] if replaced.isdisjoint(equal) else equal)
+        }
 
     def _memory(self, versions: list[Write]) -> Memory:
         history, replaced = [x for x in versions if x in self.readable], self._replaced(versions)

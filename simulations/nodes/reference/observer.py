@@ -10,14 +10,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
-from hive.api.erasure import late_edits
 from hive.memory.deltas.bodies import ForgetBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.expiry import expires_at_ms, replaced_by
 from hive.memory.deltas.forget_marks import covers_late_edits, is_ending
 from hive.memory.deltas.log import State
 from hive.memory.deltas.version_hints import is_marked_update
-from hive.memory.held_edits import is_held_copy
+from hive.memory.held_edits import SECOND_FORGET_REASON, is_held_copy
 from hive.memory.reissue import first_signed_ms, origins_of
 from hive.node.presentation.views import body_of
 from hive.protocol import ports
@@ -118,7 +117,7 @@ class Observer:
             is_ending=is_ending(delta),
             is_holding=covers_late_edits(delta) and not is_ending(delta),
             is_update=bool(content) and is_marked_update(delta),
-            is_automatic=isinstance(body, ForgetBody) and body.reason == late_edits.REASON,
+            is_automatic=isinstance(body, ForgetBody) and body.reason == SECOND_FORGET_REASON,
         )
 
     def _read(self, node: str, store: ports.StoreReader) -> Holdings:

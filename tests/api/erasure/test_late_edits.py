@@ -1,14 +1,16 @@
 """A forget also takes the updates that another node made before it heard of the forget."""
 
 from dataclasses import replace
+from hashlib import sha256
 
 import pytest
 import trio
 
 from hive.api.erasure.late_edits import HOLD_WAIT_S, LateEdits
 from hive.api.erasure.steps import checking
+from hive.api.memories import upserts
 from hive.memory.deltas import forget_marks
-from hive.memory.parts import PARTS_FIELD
+from hive.memory.parts import PARTS_FIELD, parts_prefix
 from tests.api.erasure.erasure_world import EDITS, FORGETS, SECRET, Client, scenario
 from tests.support.node import offline
 
@@ -162,15 +164,18 @@ def test_a_cut_off_edit_with_a_new_text_is_held(key):
         await two.agent_issue(name="editor")
         notes = "acme/notes"
         retagged = await one.write(f"{SECRET} sleeps", notes, tags=["draft"])
+        reverted = await one.write(f"{SECRET} eats", notes, tags=["draft"])
         ended = await one.write("Somebody sleeps", notes)
         id = await apart(world, one, notes, tags=["draft"], key=key)
         await two.update(id=id, text="Somebody rests at one", tags=["new"], agent="editor")
         await two.update(id=id, tags=["final"], agent="editor")
         await two.update(id=retagged, tags=["final"], agent="editor")
+        await two.update(id=reverted, text="Another wording", agent="editor")
+        await two.update(id=reverted, text=f"{SECRET} eats", tags=["final"], agent="editor")
         await two.update(id=ended, text=f"{SECRET} wakes", agent="editor")
         await world.revoke_agent("acme-2", "editor")
         await come_to_rest(world)
-        assert len((await one.cut_off_list())["entries"]) == 4
+        assert len((await one.cut_off_list())["entries"]) == 6
         await one.forget(ids=[ended])
         await one.forget_matching(tags=["draft"])
         await come_to_rest(world)
@@ -398,29 +403,142 @@ def test_an_adapters_edit_does_not_revive_a_deleted_item_and_a_new_item_stays():
             assert not await node.traces()
 
 
-@pytest.mark.parametrize("is_older_node", [False, True])
-def test_an_adapters_edit_survives_a_concurrent_rename(monkeypatch, is_older_node):
+def test_an_adapters_edit_survives_a_concurrent_rename():
     @scenario
     async def _(world, one, two):
         id = await apart(world, one, FILES, **a_file("/old"))
         await edit_file(two, "/old", "An edit")
-        with monkeypatch.context() as older_node:
-            if is_older_node:
-                older_node.setattr(forget_marks, "_DELETION", b"")
-                older_node.setattr(checking, "_marked", lambda _, x: forget_marks.ending(x))
-            await one.forget(key="/old", namespace=FILES, if_version=id, check_locally=True)
+        await one.forget(key="/old", namespace=FILES, if_version=id, check_locally=True)
         await come_to_rest(world)
         assert await one.texts(FILES) == await two.texts(FILES) == ["An edit"]
 
 
-def test_an_edit_of_a_split_item_keeps_its_head_with_its_parts():
+def test_beside_an_older_node_no_edit_revives_a_file_and_old_survivors_stay(monkeypatch):
     @scenario
     async def _(world, one, two):
-        await apart(world, one, FILES, **a_file("/large"))
-        await edit_file(two, "/large", "The head", metadata={PARTS_FIELD: ["parts/", 1]})
-        await one.forget(key="/large", namespace=FILES)
+        for path in ("/old-editor", "/old-deleter"):
+            await one.write(f"{SECRET} rests at noon", FILES, **a_file(path))
+        await apart(world, one, FILES, **a_file("/both-old"))
+        await one.forget(key="/old-editor", namespace=FILES)
+        await edit_file(two, "/old-deleter", "Deleted or renamed")
+        with monkeypatch.context() as older_node:
+            older_node.setattr(forget_marks, "_DELETION", b"")
+            older_node.setattr(upserts, "_is_adapter_edit", lambda *_: False)
+            for path in ("/old-deleter", "/both-old"):
+                await one.forget(key=path, namespace=FILES)
+            for hour in ("one", "two"):
+                await edit_file(two, "/old-editor", f"{SECRET} rests at {hour}")
+            await edit_file(two, "/both-old", "A survivor")
         await come_to_rest(world)
-        assert await one.texts(FILES) == ["The head"]
+        await edit_file(two, "/both-old", "An edited survivor")
+        await come_to_rest(world)
+        for node in (one, two):
+            assert await node.texts(FILES) == ["An edited survivor"]
+            assert list(await held_texts(node)) == ["Deleted or renamed"]
+            assert not await node.traces()
+
+
+def large_file(path, start, rest, **condition):
+    """The items in which an adapter stores a text with one further part."""
+    prefix = f"{parts_prefix(path)}{sha256((start + rest).encode()).hexdigest()[:32]}/"
+    part = {"key": f"{prefix}1", "text": rest, "kind": "anthropic.files.part", "verbatim": True}
+    head = {**a_file(path), "text": start, "metadata": {PARTS_FIELD: [prefix, 1]}, **condition}
+    return {"items": [part, head], "namespace": FILES, "check_locally": True}
+
+
+async def edit_large_file(node, path, start, rest):
+    version = (await node.get(key=path, namespace=FILES))["id"]
+    await node.remember_many(**large_file(path, start, rest, if_version=version))
+
+
+def test_an_edit_of_a_deleted_split_item_is_erased_with_its_parts():
+    @scenario
+    async def _(world, one, two):
+        paths = "/start", "/rest", "/created-again"
+        for path in paths:
+            await one.remember_many(**large_file(path, f"{SECRET} start", f"{SECRET} rest"))
+        await world.settle()
+        world.partition("acme-2")
+        await edit_large_file(two, "/start", f"{SECRET} new start", f"{SECRET} rest")
+        for rest in ("new rest", "newer rest"):
+            await edit_large_file(two, "/rest", f"{SECRET} start", f"{SECRET} {rest}")
+        await edit_large_file(two, "/created-again", "Equal start", "Equal rest")
+        for path in paths:
+            await one.forget(key=path, namespace=FILES)
+        await one.remember_many(**large_file("/created-again", "Equal start", "Equal rest"))
+        await come_to_rest(world)
+        for node in (one, two):
+            assert await node.texts(FILES) == ["Equal rest", "Equal start"]
+            assert not await node.traces()
+
+
+def test_a_held_split_item_is_restored_or_dropped_whole():
+    @scenario
+    async def _(world, one, two):
+        for name in ("restored", "dropped", "reverted"):
+            await one.remember_many(**large_file(f"/{name}", f"Start {name}", f"{SECRET} rest"))
+        await world.settle()
+        world.partition("acme-2")
+        await edit_large_file(two, "/restored", "Start restored", "A new rest")
+        await edit_large_file(two, "/dropped", "Start dropped", f"{SECRET} new rest")
+        for rest in ("Another rest", f"{SECRET} rest"):
+            await edit_large_file(two, "/reverted", "Start reverted", rest)
+        await one.forget_matching(namespace=FILES, kinds=["anthropic.files"])
+        await come_to_rest(world)
+        assert await one.texts(FILES) == await two.texts(FILES) == []
+        held = await held_texts(one)
+        assert set(held) == {"Start restored", "A new rest", "Start dropped", f"{SECRET} new rest"}
+        await one.cut_off_restore(ids=[held["Start restored"]])
+        await one.cut_off_drop(ids=[held["Start dropped"]])
+        await come_to_rest(world)
+        for node in (one, two):
+            assert await node.texts(FILES) == ["A new rest", "Start restored"]
+            assert not await held_texts(node)
+            assert not await node.traces()
+
+
+def test_an_edit_that_returns_to_a_forgotten_text_is_erased():
+    @scenario
+    async def _(world, one, two):
+        keyed = await one.write("A first wording", SHARED, key="door", tags=["draft"])
+        for text in (f"{SECRET} door", "A third wording"):
+            await one.update(id=keyed, text=text)
+        corrected = await one.write(f"{SECRET} plan", SHARED, tags=["draft"])
+        plain = await apart(world, one, tags=["draft"])
+        for text in ("Another wording", f"{SECRET} rests at noon"):
+            await two.update(id=plain, text=text)
+        await two.update(id=plain, tags=["final"])
+        await two.update(id=keyed, text=f"{SECRET} door")
+        for text in ("A correction", f"{SECRET} plan", "A correction"):
+            await two.update(id=corrected, text=text)
+        await one.forget_matching(tags=["draft"])
+        await come_to_rest(world)
+        for node in (one, two):
+            assert await node.texts(SHARED) == []
+            assert list(await held_texts(node)) == ["A correction"]
+            assert not await node.traces()
+
+
+def test_a_held_edit_that_two_separated_nodes_restore_is_listed_once():
+    @scenario
+    async def _(world, one, two):
+        ids = [await one.write("A draft", SHARED), await apart(world, one)]
+        for id, text in zip(ids, ("A correction", "An outdated correction"), strict=True):
+            await two.update(id=id, text=text)
+        await one.forget(ids=ids, hold_edits=True)
+        await come_to_rest(world)
+        held = await held_texts(one)
+        world.partition("acme-2")
+        for node in (one, two):
+            await node.cut_off_restore(ids=list(held.values()))
+        await two.update(id=held["An outdated correction"], text="An update")
+        await come_to_rest(world)
+        for node in (one, two):
+            assert await node.texts(SHARED) == ["A correction", "An update"]
+        (listed,) = (x for x in (await one.list())["memories"] if x["text"] == "A correction")
+        await one.update(id=listed["id"], text="A later update")
+        await come_to_rest(world)
+        assert await one.texts(SHARED) == await two.texts(SHARED) == ["A later update", "An update"]
 
 
 def test_a_put_survives():
@@ -493,5 +611,24 @@ def test_a_queued_update_is_erased_in_its_outbox(key):
         await office("forget", ids=[id])
         await offline.reconnect(world)
         assert (await offline.texts(office), await offline.states(laptop)) == ([], {})
+        await laptop("compact")
+        assert not world.files_containing(offline.LAPTOP, SECRET)
+
+
+def test_an_outbox_erases_a_return_to_the_forgotten_text_and_the_parts_of_a_late_edit():
+    @offline.run
+    async def _(world, laptop, office):
+        id = (await office("remember", text=f"{SECRET} rests", tags=["draft"]))["id"]
+        _, head = (await office("remember_many", **large_file("/large", "Start", "Rest")))["ids"]
+        await offline.disconnect(world)
+        for text in ("Another wording", f"{SECRET} rests", "A correction"):
+            assert (await laptop("update", id=id, text=text))["queued"]
+        edit = large_file("/large", "Start", f"{SECRET} rest", if_version=head)
+        assert (await laptop("remember_many", **edit))["queued"]
+        await office("forget_matching", tags=["draft"])
+        await office("forget", key="/large", namespace=FILES)
+        await offline.reconnect(world)
+        kept = [entry["content"]["text"] for entry in (await laptop("outbox_list"))["entries"]]
+        assert (await offline.texts(office), kept) == ([], ["Another wording", "A correction"])
         await laptop("compact")
         assert not world.files_containing(offline.LAPTOP, SECRET)
