@@ -98,7 +98,8 @@ class Dispatcher(Component):
         if isinstance(message, Push):
             effects = self.replication.pushed(message, sender, now)
         else:
-            effects = self.replication.reconcile(Replied(sender), now)
+            replied = Replied(sender, sum(map(len, message.envelopes)))
+            effects = self.replication.reconcile(replied, now)
         return effects + self.submit([Arrival(each, sender) for each in message.envelopes], now)
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:

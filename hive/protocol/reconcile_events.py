@@ -20,6 +20,8 @@ class Replied:
     """A `Deltas` frame has arrived from a peer. Ingress has not checked it yet."""
 
     peer: PeerId
+    size: int
+    """The bytes of its deltas."""
 
 
 @dataclass(frozen=True, slots=True)

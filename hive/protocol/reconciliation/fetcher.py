@@ -1,9 +1,14 @@
 """Requests missing deltas from peers: ranges of logs, and the contents of their offers.
 
-Each peer has one request outstanding. The next follows as soon as ingress has stored the deltas, so
-the slower of network and ingress sets the pace. `Pace` makes a request long enough to hide the
-round trip; pushed deltas overtake its reply in the node's queues. A request is abandoned only when
-it makes no progress. All requests together are limited to `fetch_deltas_per_s`.
+Each peer has a *window*: the deltas that are requested from it and not yet stored. `Pace` makes it
+large enough to hide the round trip, and divides a large one into several requests. A new request
+follows whenever ingress has stored the oldest one, so the slower of network and ingress sets the
+pace. Pushed deltas overtake the replies in the node's queues. Requests are abandoned only when they
+make no progress. All requests together are limited to `fetch_deltas_per_s`.
+
+Requests overlap only while replies are stored in full, and only if the peer has said that it queues
+them (see `WantChains`). A reply that the server truncated leaves a gap before the later ones. These
+then return to the queue too, and what ingress has stored of them meanwhile is skipped.
 
 A log is requested from one peer at a time, which has an exclusive *claim* on it for
 `ask_timeout_us`. A peer that recently delivered nothing gets no exclusive time, or it could block
@@ -13,9 +18,6 @@ A range that was requested but not accepted (refused, quarantined or withheld) i
 that peer again for `fruitless_us`, doubling each time, unless the peer's head changes. Other
 requests under the same top-level namespace then go to the back of the queue, because an
 organisation over its quota may have any number of namespaces that would be refused too.
-
-With several requests outstanding, a reply that the server truncated would leave a gap before the
-next one.
 """
 
 from __future__ import annotations
@@ -23,7 +25,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Container, Iterable
 from dataclasses import field, replace
-from enum import Enum
 from functools import cache
 
 from hive.lazy_dataclass import dataclass
@@ -84,10 +85,22 @@ FRUITLESS_PULLS_MAX = 4
 """An offer is abandoned after this many consecutive pulls of which ingress accepted nothing."""
 
 
-class _Stage(Enum):
-    IDLE = "idle"
-    ASKED = "asked"
-    SETTLING = "settling"
+@dataclass(slots=True)
+class _Request:
+    """An outstanding request, for either `gaps` or a part of an offer."""
+
+    ask: int
+    began_at: MonotonicUs
+    window: int
+    """The size of the peer's window when it was sent."""
+    gaps: tuple[Gap, ...] = ()
+    pulled: Parcel | None = None
+    count: int = 0
+    """The deltas that were requested, and after `Served` those that were sent."""
+    is_served: bool = False
+    is_truncated: bool = False
+    is_withdrawn: bool = False
+    """Whether its ranges have returned to the queue, because an earlier reply was truncated."""
 
 
 @dataclass(slots=True)
@@ -95,32 +108,45 @@ class _Fetch:
     pace: Pace
     waiting: deque[Gap] = field(default_factory=deque)
     parcels: deque[Parcel] = field(default_factory=deque)
-    stage: _Stage = _Stage.IDLE
-    ask: int = 0
-    gaps: tuple[Gap, ...] = ()
-    pulled: Parcel | None = None
-    given: int = 0
+    requests: list[_Request] = field(default_factory=list)
+    """The outstanding requests, oldest first."""
+    empty_ask: int = 0
+    """The number of the empty request, once it has been sent."""
+    request_count_max: int = 1
+    """How many requests the peer queues."""
     taken: int = 0
+    """The deltas that ingress accepted, less those of the requests that have ended."""
     lacking: int = 0
-    """While settling: how many deltas of the reply were not stored at the last look."""
+    """While settling: how many deltas of the replies were not stored at the last look."""
     deadline: MonotonicUs = _UNSET
     is_replying: bool = False
     has_progress: bool = False
     prefers_parcels: bool = False
+    is_flowing: bool = False
+    """Whether the last reply was served and stored in full."""
     was_fruitless: bool = False
     """Whether the last request yielded nothing. The next then asks for only one delta per log."""
 
     @property
     def is_over(self) -> bool:
         """Whether no request is outstanding or queued."""
-        return self.stage is _Stage.IDLE and not self.waiting and not self.parcels
+        return not self.requests and not self.waiting and not self.parcels
+
+    @property
+    def awaits_reply(self) -> bool:
+        return any(not request.is_served for request in self.requests)
+
+    @property
+    def gaps(self) -> list[Gap]:
+        """The ranges of all outstanding requests."""
+        return [gap for request in self.requests for gap in request.gaps]
 
     @property
     def offered_count(self) -> int:
         """The deltas of the peer's offers that are not stored yet."""
         count = sum(each.end - each.first for each in self.parcels)
-        pulled = self.pulled
-        return count + (max(0, pulled.end - pulled.first - self.taken) if pulled else 0)
+        pulled = [request.pulled for request in self.requests if request.pulled]
+        return count + max(0, sum(each.end - each.first for each in pulled) - self.taken)
 
     def give_way(self, tops: dict[str, None]) -> None:
         """Moves the queued requests under these top-level namespaces to the back."""
@@ -212,9 +238,9 @@ class Fetcher:
     def deadline(self) -> MonotonicUs | None:
         """When the next request or wait for ingress times out, or a pause ends."""
         pending = [
-            max(fetch.pace.rests_until, self._allowance.ready_at)
-            if fetch.stage is _Stage.IDLE
-            else fetch.deadline
+            fetch.deadline
+            if fetch.requests
+            else max(fetch.pace.rests_until, self._allowance.ready_at)
             for fetch in self._fetches.values()
         ]
         return min([*pending, self._review_at] if self._held else pending, default=None)
@@ -369,15 +395,19 @@ class Fetcher:
                 fetch.pace.size = 1
         return fetch
 
-    def replied(self, peer: PeerId, now_us: MonotonicUs) -> None:
+    def replied(self, peer: PeerId, size: int, now_us: MonotonicUs) -> None:
         """A frame of requested deltas has arrived, so the wait for the rest starts again."""
-        fetch, config = self._fetches.get(peer), self._config
-        if fetch is None or now_us > fetch.pace.began_at + config.session_longest_us:
+        fetch = self._fetches.get(peer)
+        if fetch is None or not fetch.requests:
             return
-        fetch.pace.heard(now_us)
+        if now_us > fetch.requests[0].began_at + self._config.session_longest_us:
+            return
+        fetch.pace.heard(now_us, size)
         fetch.is_replying = True
-        is_asked = fetch.stage is _Stage.ASKED
-        wait_us = config.ask_timeout_us if is_asked else self._settle_us(fetch)
+        self._restart_wait(fetch, now_us)
+
+    def _restart_wait(self, fetch: _Fetch, now_us: MonotonicUs) -> None:
+        wait_us = self._config.ask_timeout_us if fetch.awaits_reply else self._settle_us(fetch)
         fetch.deadline = MonotonicUs(now_us + wait_us)
 
     def _settle_us(self, fetch: _Fetch) -> int:
@@ -387,37 +417,71 @@ class Fetcher:
     def served(self, peer: PeerId, answer: Served, now_us: MonotonicUs) -> None:
         """Handles the end of a reply. The part that was not served returns to the queue's front."""
         fetch = self._fetches.get(peer)
-        if fetch is None or fetch.stage is not _Stage.ASKED or answer.ask != fetch.ask:
+        if fetch is None:
             return
-        if fetch.pulled is not None:
-            self._on_pull_served(peer, fetch, fetch.pulled, answer)
+        if answer.ask == fetch.empty_ask != 0:
+            fetch.request_count_max = max(1, answer.index)
+            return
+        request = next((each for each in fetch.requests if each.ask == answer.ask), None)
+        if request is None or request.is_served:
+            return
+        request.is_served = True
+        fetch.pace.heard(now_us, 0)
+        if request.is_withdrawn:
+            fetch.requests.remove(request)
+        elif request.pulled is not None:
+            self._on_pull_served(peer, fetch, request, request.pulled, answer)
         else:
-            self._on_ranges_served(fetch, answer)
-        fetch.pace.heard(now_us)
-        fetch.stage, fetch.lacking = _Stage.SETTLING, self._lacking_count(fetch)
-        fetch.deadline = MonotonicUs(now_us + self._settle_us(fetch))
+            self._on_ranges_served(peer, fetch, request, answer)
+        fetch.pace.served(request.count)
+        fetch.lacking = self._lacking_count(fetch)
+        self._restart_wait(fetch, now_us)
 
-    def _on_pull_served(self, peer: PeerId, fetch: _Fetch, parcel: Parcel, answer: Served) -> None:
+    def _on_pull_served(
+        self, peer: PeerId, fetch: _Fetch, request: _Request, parcel: Parcel, answer: Served
+    ) -> None:
         reached = min(max(answer.index, parcel.first), parcel.end)
-        fetch.given = min(answer.sequence, reached - parcel.first)
-        fetch.pulled = replace(parcel, end=reached)
-        if reached == parcel.end:
-            return
-        self._offer_positions[peer, parcel.namespace] = (parcel.session, reached)
-        rest = replace(parcel, first=reached)
-        behind = fetch.parcels[0] if fetch.parcels else None
-        if behind and (behind.namespace, behind.first) == (parcel.namespace, parcel.end):
-            rest = replace(rest, end=fetch.parcels.popleft().end)
-        fetch.parcels.appendleft(rest)
+        request.count = min(answer.sequence, reached - parcel.first)
+        request.pulled = replace(parcel, end=reached)
+        if reached < parcel.end:
+            self._withdraw_after(peer, fetch, request)
+            self._requeue_parcel(peer, fetch, replace(parcel, first=reached))
 
-    def _on_ranges_served(self, fetch: _Fetch, answer: Served) -> None:
-        index = min(answer.index, len(fetch.gaps))
-        done, rest = list(fetch.gaps[:index]), list(fetch.gaps[index:])
-        if rest and rest[0].first < answer.sequence <= rest[0].last:
+    def _on_ranges_served(
+        self, peer: PeerId, fetch: _Fetch, request: _Request, answer: Served
+    ) -> None:
+        done = list(request.gaps[: answer.index])
+        rest = list(request.gaps[answer.index :])
+        if not rest:
+            return
+        if rest[0].first < answer.sequence <= rest[0].last:
             done.append(replace(rest[0], last=answer.sequence - 1))
             rest[0] = replace(rest[0], first=answer.sequence)
+        self._withdraw_after(peer, fetch, request)
         fetch.waiting.extendleft(reversed(rest))
-        fetch.gaps = tuple(done)
+        request.gaps = tuple(done)
+        request.count = sum(gap.last - gap.first + 1 for gap in done)
+
+    def _withdraw_after(self, peer: PeerId, fetch: _Fetch, truncated: _Request) -> None:
+        """Returns the requests that follow a truncated one to the front of the queue."""
+        truncated.is_truncated = True
+        fetch.is_flowing = False
+        for request in reversed([each for each in fetch.requests if each.ask > truncated.ask]):
+            fetch.waiting.extendleft(reversed(request.gaps))
+            if request.pulled is not None:
+                self._requeue_parcel(peer, fetch, request.pulled)
+            request.gaps = ()
+            request.pulled = None
+            request.is_withdrawn = True
+            if request.is_served:
+                fetch.requests.remove(request)
+
+    def _requeue_parcel(self, peer: PeerId, fetch: _Fetch, rest: Parcel) -> None:
+        self._offer_positions[peer, rest.namespace] = (rest.session, rest.first)
+        behind = fetch.parcels[0] if fetch.parcels else None
+        if behind and (behind.namespace, behind.first) == (rest.namespace, rest.end):
+            rest = replace(rest, end=fetch.parcels.popleft().end)
+        fetch.parcels.appendleft(rest)
 
     def advance(self, now_us: MonotonicUs) -> Advance:
         """Advances every fetch: handles timeouts and finished requests, and starts new ones."""
@@ -425,23 +489,58 @@ class Fetcher:
         if self._held and now_us >= self._review_at:
             self._review_held(now_us)
         for peer, fetch in self._fetches.items():
-            if fetch.stage is _Stage.ASKED and now_us >= fetch.deadline:
-                self.timed_out_count += 1
-                self._abandon(peer, fetch)
-                self._suspend_claims(peer, now_us)
-            if fetch.stage is _Stage.SETTLING and self._is_settled(fetch, now_us):
-                self._settle(peer, fetch, now_us, result)
-            if fetch.stage is _Stage.IDLE and now_us >= fetch.pace.rests_until:
-                self._drop_needless(peer, fetch)
-                count = 0 if fetch.is_over else self._allowance.take(fetch.pace.size, now_us)
-                if count:
-                    result.asks.append((peer, self._next_ask(peer, fetch, count, now_us)))
+            while fetch.requests and self._is_stored(fetch, fetch.requests[0]):
+                self._settle(peer, fetch, fetch.requests[:1], now_us, result)
+            if fetch.requests and now_us >= fetch.deadline:
+                self._on_deadline(peer, fetch, now_us, result)
+            if now_us >= fetch.pace.rests_until:
+                self._fill_window(peer, fetch, now_us, result)
         for peer, _ in result.asks:  # the others get the shared allowance first next time
             self._fetches[peer] = self._fetches.pop(peer)
         for peer in [peer for peer, fetch in self._fetches.items() if fetch.is_over]:
             if self._fetches.pop(peer).has_progress:
                 result.finished.append(peer)
         return result
+
+    def _on_deadline(
+        self, peer: PeerId, fetch: _Fetch, now_us: MonotonicUs, result: Advance
+    ) -> None:
+        """Abandons a silent peer, or ends all requests if ingress has stopped storing them."""
+        if fetch.awaits_reply:
+            self.timed_out_count += 1
+            self._abandon(peer, fetch)
+            self._suspend_claims(peer, now_us)
+            return
+        lacking_before = fetch.lacking
+        fetch.lacking = self._lacking_count(fetch)
+        self._restart_wait(fetch, now_us)
+        if not 0 < fetch.lacking < lacking_before:
+            self._settle(peer, fetch, fetch.requests[:], now_us, result)
+            fetch.is_flowing = False
+
+    def _fill_window(
+        self, peer: PeerId, fetch: _Fetch, now_us: MonotonicUs, result: Advance
+    ) -> None:
+        """Sends requests until the window is full, or the allowance of all peers is used up."""
+        if fetch.requests and not fetch.is_flowing:
+            return
+        pace = fetch.pace
+        part_count = pace.part_count(fetch.request_count_max) if fetch.is_flowing else 1
+        size = pace.size // part_count
+        while len(fetch.requests) < part_count:
+            if sum(request.count for request in fetch.requests) + size > pace.size:
+                return
+            self._drop_needless(peer, fetch)
+            if not fetch.waiting and not fetch.parcels:
+                return
+            count = self._allowance.take(size, now_us, is_whole=bool(fetch.requests))
+            if not count:
+                return
+            if fetch.is_flowing and not fetch.empty_ask:
+                self.ask_count += 1
+                fetch.empty_ask = self.ask_count
+                result.asks.append((peer, WantChains(fetch.empty_ask, ())))
+            result.asks.append((peer, self._next_ask(peer, fetch, count, now_us)))
 
     def _drop_needless(self, peer: PeerId, fetch: _Fetch) -> None:
         """Skips what another peer took over or has delivered, at the front of the queue."""
@@ -482,15 +581,18 @@ class Fetcher:
         self, peer: PeerId, fetch: _Fetch, count: int, now_us: MonotonicUs
     ) -> WantChains | Pull:
         self.ask_count += 1
-        fetch.stage, fetch.ask = _Stage.ASKED, self.ask_count
-        fetch.given = fetch.taken = 0
-        fetch.deadline = MonotonicUs(now_us + self._config.ask_timeout_us)
-        fetch.pace.begin(now_us)
+        if not fetch.requests:
+            fetch.taken = 0
+            fetch.is_replying = False
+            fetch.pace.begin(now_us)
         if now_us > self._asked_at_us + self._config.fruitless_us:
             self.fetched_count = 0
-        self._asked_at_us, fetch.is_replying = now_us, False
+        self._asked_at_us = now_us
+        request = _Request(self.ask_count, now_us, fetch.pace.size)
+        fetch.requests.append(request)
+        self._restart_wait(fetch, now_us)
         is_pull = not fetch.waiting or bool(fetch.parcels and fetch.prefers_parcels)
-        ask = (self._ask_parcel if is_pull else self._ask_chains)(peer, fetch, count)
+        ask = (self._ask_parcel if is_pull else self._ask_chains)(peer, fetch, request, count)
         gaps = [gap for gap in fetch.gaps if not gap.is_fork]
         self._stalls.waiting(
             Work.REPLICATION,
@@ -504,7 +606,7 @@ class Fetcher:
         )
         return ask
 
-    def _ask_chains(self, peer: PeerId, fetch: _Fetch, left: int) -> WantChains:
+    def _ask_chains(self, peer: PeerId, fetch: _Fetch, request: _Request, left: int) -> WantChains:
         gaps, rests = list[Gap](), list[Gap]()
         while fetch.waiting and left > 0 and len(gaps) < RANGE_COUNT_MAX:
             gap = fetch.waiting.popleft()
@@ -517,106 +619,123 @@ class Fetcher:
             left -= gap.last - gap.first + 1
             gaps.append(gap)
         fetch.waiting.extendleft(reversed(rests))
-        fetch.gaps = tuple(gaps)
-        return WantChains(fetch.ask, tuple(self.want(gap) for gap in gaps))
+        request.gaps = tuple(gaps)
+        request.count = sum(gap.last - gap.first + 1 for gap in gaps)
+        return WantChains(request.ask, tuple(self.want(gap) for gap in gaps))
 
-    def _ask_parcel(self, peer: PeerId, fetch: _Fetch, count: int) -> Pull:
+    def _ask_parcel(self, peer: PeerId, fetch: _Fetch, request: _Request, count: int) -> Pull:
         parcel = fetch.parcels.popleft()
         end = min(parcel.end, parcel.first + count)
         if end < parcel.end:
             fetch.parcels.appendleft(replace(parcel, first=end))
-        fetch.pulled = replace(parcel, end=end)
+        request.pulled = replace(parcel, end=end)
+        request.count = end - parcel.first
         self._offer_positions.pop((peer, parcel.namespace), None)
         if len(self._offer_positions) >= self._config.fruitless_max:
             del self._offer_positions[next(iter(self._offer_positions))]
         self._offer_positions[peer, parcel.namespace] = (parcel.session, end)
-        return Pull(fetch.ask, parcel.session, parcel.namespace, parcel.first, end - parcel.first)
+        return Pull(request.ask, parcel.session, parcel.namespace, parcel.first, request.count)
 
-    def _is_settled(self, fetch: _Fetch, now_us: MonotonicUs) -> bool:
-        if now_us >= fetch.deadline:
-            before, fetch.lacking = fetch.lacking, self._lacking_count(fetch)
-            fetch.deadline = MonotonicUs(now_us + self._settle_us(fetch))
-            return not 0 < fetch.lacking < before
-        if fetch.pulled is not None:
-            return fetch.taken >= fetch.given
-        return bool(fetch.gaps) and not any(map(self._missing_count, reversed(fetch.gaps)))
+    def _is_stored(self, fetch: _Fetch, oldest: _Request) -> bool:
+        if not oldest.is_served:
+            return False
+        if oldest.pulled is not None:
+            return fetch.taken >= oldest.count
+        return bool(oldest.gaps) and not any(map(self._missing_count, reversed(oldest.gaps)))
 
     def _lacking_count(self, fetch: _Fetch) -> int:
-        """The deltas of the current request that are not stored."""
-        if fetch.pulled is not None:
-            return max(0, fetch.given - fetch.taken)
-        return sum(map(self._missing_count, fetch.gaps))
+        """The deltas of the outstanding requests that are not stored."""
+        pulled_count = sum(request.count for request in fetch.requests if request.pulled)
+        return max(0, pulled_count - fetch.taken) + sum(map(self._missing_count, fetch.gaps))
 
     def _missing_count(self, gap: Gap) -> int:
         head = self._reader.head(gap.chain)
         return max(0, gap.last - max(head.sequence if head else 0, gap.first - 1))
 
-    def _settle(self, peer: PeerId, fetch: _Fetch, now_us: MonotonicUs, result: Advance) -> None:
+    def _settle(
+        self,
+        peer: PeerId,
+        fetch: _Fetch,
+        oldest: list[_Request],
+        now_us: MonotonicUs,
+        result: Advance,
+    ) -> None:
+        """Ends the oldest requests. Together they count as one attempt in every backoff."""
+        del fetch.requests[: len(oldest)]
         taken_before = len(result.taken)
-        is_empty_pull = fetch.pulled is not None and not fetch.given
-        asked = fetch.gaps if fetch.pulled is None else (fetch.pulled,)
-        if fetch.pulled is not None:
-            self._settle_parcel(peer, fetch, fetch.pulled, result)
-        elif fetch.gaps:
-            self._settle_gaps(peer, fetch, now_us, result)
-        else:
+        gaps = [gap for request in oldest for gap in request.gaps]
+        pulls = [(request.pulled, request.count) for request in oldest if request.pulled]
+        if gaps:
+            self._settle_gaps(peer, fetch, gaps, now_us, result)
+        if pulls:
+            self._settle_pulls(peer, fetch, pulls, result)
+        if not gaps and not pulls:
             self._release(peer, fetch)
         is_in_vain = fetch.was_fruitless = len(result.taken) == taken_before
-        if not is_in_vain or is_empty_pull:
+        has_gap = any(each.is_truncated or each.is_withdrawn for each in (*oldest, *fetch.requests))
+        fetch.is_flowing = not is_in_vain and not has_gap
+        if not is_in_vain or any(not count for _, count in pulls):
             self._stalls.advanced(Work.REPLICATION, peer)
-        fetch.pace.end(now_us, is_in_vain=is_in_vain)
-        tops = {_top(each.namespace): None for each in asked}
+        first = oldest[0]
+        fetch.pace.end(first.window, now_us - first.began_at, now_us, is_in_vain=is_in_vain)
+        namespaces = [gap.namespace for gap in gaps] + [parcel.namespace for parcel, _ in pulls]
+        tops = dict.fromkeys(map(_top, namespaces))
         if is_in_vain:
             self._suspend_claims(peer, now_us)
             fetch.give_way(tops)
         else:
-            fetch.rotate(tops, {each.chain: None for each in asked if isinstance(each, Gap)})
+            fetch.rotate(tops, {gap.chain: None for gap in gaps})
 
-    def _settle_parcel(self, peer: PeerId, fetch: _Fetch, parcel: Parcel, result: Advance) -> None:
-        """Finishes a pull, and abandons the offer after `FRUITLESS_PULLS_MAX` fruitless ones.
+    def _settle_pulls(
+        self, peer: PeerId, fetch: _Fetch, pulls: list[tuple[Parcel, int]], result: Advance
+    ) -> None:
+        """Finishes pulls, and abandons an offer after `FRUITLESS_PULLS_MAX` fruitless attempts.
 
-        A pull in which the peer skipped every id, because their logs were refused earlier, does not
-        count as fruitless.
+        Each pull comes with the number of deltas that the peer sent. A pull in which it skipped
+        every id, because their logs were refused earlier, does not count as fruitless.
         """
-        taken = min(fetch.taken, fetch.given)
-        if taken:
-            fetch.has_progress = True
-            result.taken.append(Taken(peer, parcel.namespace, taken))
-        is_passed_over = not fetch.given and parcel.end > parcel.first
-        in_vain = 0 if taken else parcel.in_vain + (not is_passed_over)
+        in_vain: dict[str, int] = {}
+        for parcel, given in pulls:
+            taken = min(fetch.taken, given)
+            fetch.taken -= taken
+            if taken:
+                fetch.has_progress = True
+                result.taken.append(Taken(peer, parcel.namespace, taken))
+                in_vain[parcel.namespace] = 0
+            is_passed_over = not given and parcel.end > parcel.first
+            in_vain.setdefault(parcel.namespace, parcel.in_vain + (not is_passed_over))
         fetch.parcels = deque(
-            replace(each, in_vain=in_vain) if each.namespace == parcel.namespace else each
+            replace(each, in_vain=in_vain[each.namespace]) if each.namespace in in_vain else each
             for each in fetch.parcels
-            if each.namespace != parcel.namespace or in_vain < FRUITLESS_PULLS_MAX
+            if in_vain.get(each.namespace, 0) < FRUITLESS_PULLS_MAX
         )
-        fetch.stage, fetch.pulled = _Stage.IDLE, None
 
     def _settle_gaps(
-        self, peer: PeerId, fetch: _Fetch, now_us: MonotonicUs, result: Advance
+        self, peer: PeerId, fetch: _Fetch, gaps: list[Gap], now_us: MonotonicUs, result: Advance
     ) -> None:
         refused: dict[Digest, None] = {}
-        for gap in fetch.gaps:
+        for gap in gaps:
             lacking = self._missing_count(gap)
             taken = 0 if gap.is_fork else gap.last - gap.first + 1 - lacking
             if taken:
+                fetch.taken = max(0, fetch.taken - taken)
                 fetch.has_progress = True
                 result.taken.append(Taken(peer, gap.namespace, taken))
-            if lacking or gap.is_fork:
+            if (lacking or gap.is_fork) and gap.chain not in refused:
                 refused[gap.chain] = None
                 self._note_fruitless(peer + gap.chain, gap.their_head, now_us)
         if refused:
             fetch.waiting = deque(gap for gap in fetch.waiting if gap.chain not in refused)
-        still_waiting = {gap.chain: None for gap in fetch.waiting}
-        self._free(peer, (gap for gap in fetch.gaps if gap.chain not in still_waiting))
-        fetch.stage, fetch.gaps = _Stage.IDLE, ()
+        unfinished = {gap.chain: None for gap in (*fetch.gaps, *fetch.waiting)}
+        self._free(peer, (gap for gap in gaps if gap.chain not in unfinished))
 
     def _release(self, peer: PeerId, fetch: _Fetch) -> None:
-        if fetch.stage is _Stage.ASKED:
+        if fetch.awaits_reply:
             self._interrupted.put(peer, None)
         self._free(peer, (*fetch.gaps, *fetch.waiting))
         fetch.waiting.clear()
         fetch.parcels.clear()
-        fetch.stage, fetch.gaps, fetch.pulled = _Stage.IDLE, (), None
+        fetch.requests.clear()
 
     def _free(self, peer: PeerId, gaps: Iterable[Gap]) -> None:
         for gap in gaps:

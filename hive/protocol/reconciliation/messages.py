@@ -30,6 +30,8 @@ SHORT_ID_COUNT_MAX: Final = 65_536
 SYMBOL_BYTES: Final = 12
 PLACE_BYTES_MAX: Final = 1 << 17
 RANGE_COUNT_MAX: Final = 1_024
+REQUEST_COUNT_MAX: Final = 4
+"""The requests of one peer that a node queues. A further one ends the reply to the oldest."""
 
 _Session = Annotated[bytes, Octets(SESSION_BYTES, SESSION_BYTES)]
 _Digest = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
@@ -249,7 +251,11 @@ class ChainRange(Part):
 
 @record("rc-want-chains", 1, bytes_max=FRAME_BYTES_MAX)
 class WantChains(Record):
-    """Requests ranges of logs. Answered by `Deltas`, then by `Served` unless `ask` is 0."""
+    """Requests ranges of logs. Answered by `Deltas`, then by `Served` unless `ask` is 0.
+
+    A request without ranges asks how many requests the receiver queues. The answer is the `index`
+    of `Served`. An older node answers 0: it ends its reply when the next request arrives.
+    """
 
     ask: _Number
     ranges: Annotated[tuple[ChainRange, ...], Many(RANGE_COUNT_MAX)]

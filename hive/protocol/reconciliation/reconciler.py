@@ -17,7 +17,7 @@ Short digests and ids on the wire are keyed by both sides' salts, which are new 
 Nobody can craft collisions, and an accidental one disappears in the next session.
 
 Missing deltas are then requested: by log range after step one, or from the peer's *offer* after
-step three. `fetcher` sends one bounded request at a time, and `server` replies within a budget. If
+step three. `fetcher` keeps a bounded window of requests, and `server` replies within a budget. If
 a stream breaks, the next session finds the rest. Scanning, hashing and encoding run in time slices
 (`slices`) and are charged to the budget of the peer that caused them.
 
@@ -31,6 +31,7 @@ a row are skipped. The first round after the writes always runs.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from typing import assert_never
 
@@ -56,6 +57,7 @@ from hive.protocol.reconciliation.events import (
 from hive.protocol.reconciliation.fetcher import Fetcher, Gap
 from hive.protocol.reconciliation.holds import REVIEW_US, Holds
 from hive.protocol.reconciliation.messages import (
+    REQUEST_COUNT_MAX,
     SESSION_BYTES,
     Done,
     Probe,
@@ -135,8 +137,8 @@ class Reconciler:
         self._tallies: dict[PeerId, dict[str, list[int]]] = {}
         self._opening: dict[PeerId, None] = {}
         self._probes: dict[PeerId, Probe] = {}
-        self._replies: dict[PeerId, Iterator[Answer]] = {}
-        """The unfinished reply to each peer. One slice is sent at `_reply_at`, in turns."""
+        self._replies: dict[PeerId, deque[Iterator[Answer]]] = {}
+        """The unfinished replies to each peer. One slice is sent at `_reply_at`, in turns."""
         self._reply_at = MonotonicUs(0)
         self._uncharged_lines: dict[PeerId, int] = {}
         self._round_at: MonotonicUs | None = None
@@ -201,7 +203,7 @@ class Reconciler:
                 if event.has_bodies:  # it may have more bodies
                     self.probe_soon(event.peer, now_us)
             case Replied():
-                self._fetcher.replied(event.peer, now_us)
+                self._fetcher.replied(event.peer, event.size, now_us)
             case ReconcileRequested():
                 self._request(event.peer, now_us)
             case Ticked():
@@ -327,7 +329,7 @@ class Reconciler:
         if (skipped := self._holds.take_due(now_us)) is not None:
             self._open(skipped, now_us)
         if self._replies and now_us >= self._reply_at:
-            self._reply(*next(iter(self._replies.items())), now_us)
+            self._send_slice(next(iter(self._replies)), now_us)
         for key in [key for key, each in self._sessions.items() if now_us >= each.deadline]:
             self._drop(key)
             self._flush(key[0])
@@ -590,12 +592,21 @@ class Reconciler:
         self._out.append(Agreed(peer))
 
     def _reply(self, peer: PeerId, slices: Iterator[Answer], now_us: MonotonicUs) -> None:
-        """Sends the next slice. A peer's new request ends the reply to its previous one."""
-        self._replies.pop(peer, None)
-        answer = next(slices)
+        """Starts a reply, or queues it behind the peer's earlier ones."""
+        if peer in self._replies:
+            self._replies[peer].append(slices)
+        else:
+            self._replies[peer] = deque([slices], REQUEST_COUNT_MAX)
+            self._send_slice(peer, now_us)
+
+    def _send_slice(self, peer: PeerId, now_us: MonotonicUs) -> None:
+        replies = self._replies.pop(peer)
+        answer = next(replies[0])
         self._send_answer(peer, answer)
-        if not any(isinstance(each, Served) for each in answer.messages):
-            self._replies[peer] = slices
+        if any(isinstance(each, Served) for each in answer.messages):
+            replies.popleft()
+        if replies:
+            self._replies[peer] = replies
             self._reply_at = MonotonicUs(now_us + self._config.slice_pause_us)
 
     def _send_answer(self, peer: PeerId, answer: Answer) -> None:

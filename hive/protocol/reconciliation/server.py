@@ -16,7 +16,13 @@ from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import Held, State
 from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.protocol.messages import DELTA_COUNT_MAX, Deltas, WantDeltas
-from hive.protocol.reconciliation.messages import ChainRange, Pull, Served, WantChains
+from hive.protocol.reconciliation.messages import (
+    REQUEST_COUNT_MAX,
+    ChainRange,
+    Pull,
+    Served,
+    WantChains,
+)
 from hive.protocol.reconciliation.offers import Offers
 from hive.protocol.reconciliation.parcel import Parcel
 from hive.protocol.reconciliation.replica import Replica
@@ -78,7 +84,9 @@ class Server:
             done, sequence = done + 1, 0
         answer = self._close(peer, parcel)
         if want.ask:
-            answer.messages.append(Served(want.ask, done, sequence))
+            answer.messages.append(
+                Served(want.ask, done if want.ranges else REQUEST_COUNT_MAX, sequence)
+            )
         yield answer
 
     def answer_ids(self, peer: PeerId, want: WantDeltas, now_us: MonotonicUs) -> Answer:

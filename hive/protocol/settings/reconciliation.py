@@ -91,7 +91,7 @@ class ReconciliationConfig:
     """Leaf buckets (17.5 minutes each) cached over all namespaces, about 250 B each."""
 
     ask_deltas_max: int = 4_096
-    """Deltas in one request to a peer. At most what ingress can defer (`DeferredConfig`)."""
+    """Deltas requested from a peer at once. At most what ingress can defer (`DeferredConfig`)."""
     ask_deltas_first: int = 64
     """Deltas in the first request to a peer. `Pace` sets the size of the following ones."""
     ask_span_us: int = 250 * MILLISECOND_US

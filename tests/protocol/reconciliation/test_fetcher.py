@@ -45,7 +45,7 @@ def test_a_short_log_is_fetched_in_the_second_request(flooded, log_count):
         fetcher.add(RELAY, Gap(flooded, bytes([number]) * 32, 1, 10**6, b""), 0)
     fetcher.add(RELAY, Gap("commons/x", HONEST, 1, 1, b""), 0)
     for _ in range(2):
-        ((_, ask),) = fetcher.advance(0).asks
+        _, ask = fetcher.advance(0).asks[-1]
         heads.update({each.chain: SimpleNamespace(sequence=each.last) for each in ask.ranges})
         fetcher.served(RELAY, Served(ask.ask, len(ask.ranges), 0), 0)
     assert HONEST in heads

@@ -109,7 +109,7 @@ class Partition(QueueHarness):
             super()._deliver(side, event)
         elif envelopes := envelopes_in(event):
             if label_of_untrusted(event) == Deltas.LABEL:
-                self._feed(side, Replied(sender))
+                self._feed(side, Replied(sender, len(event)))
             for envelope in envelopes:
                 self._take(side, sender, parse_delta_untrusted(envelope))
         else:

@@ -11,9 +11,9 @@ def sizes_on(latency_ms, delta_us):
     pace, sizes = Pace(ReconciliationConfig()), []
     for _ in range(30):
         pace.begin(0)
-        pace.heard(latency_ms * 1_000 + delta_us)
+        pace.heard(latency_ms * 1_000 + delta_us, 0)
         ended_us = latency_ms * 1_000 + pace.size * delta_us
-        pace.end(ended_us, is_in_vain=False)
+        pace.end(pace.size, ended_us, ended_us, is_in_vain=False)
         assert pace.rests_until == ended_us
         sizes.append(pace.size)
     return sizes[10:]

@@ -142,7 +142,7 @@ def test_a_long_log_is_fetched_in_several_requests() -> None:
     world.run(10 * SECOND_US)
     assert_equal(one, two)
     asks = [send for _, send in world.sent if send.payload[2:16] == b"rc-want-chains"]
-    assert len(asks) == 13
+    assert len(asks) == 14  # one is empty, and asks how many requests the peer queues
 
 
 def test_a_state_difference_with_equal_heads_is_found() -> None:
