@@ -127,14 +127,38 @@ def emptied(value: object) -> object:
 
 def plain(value: Any) -> Any:
     """A copy of an answer with only built-in types, for a caller in this process."""
+    return _plain(value, set())
+
+
+def _plain(value: Any, tables: set[int]) -> Any:
+    """`tables` has the ids of the lists that were found to hold only flat dictionaries.
+
+    All memories of an author share such a list, their `chain`.
+    """
     if type(value) is list:
-        return list(map(plain, value)) if value else []
+        if id(value) in tables or _is_table(value):
+            tables.add(id(value))
+            return list(map(dict.copy, value))
+        return [_plain(item, tables) for item in value]
     if isinstance(value, dict):
         copy = value.copy() if type(value) is dict else dict(value)
         for name, item in value.items():
-            if type(item) not in _SCALARS:
-                copy[name] = str(item) if type(item) is StoredText else plain(item)
+            if (kind := type(item)) in _SCALARS:
+                continue
+            if kind is StoredText:
+                copy[name] = str(item)
+            elif (kind is list or kind is dict) and not item:
+                copy[name] = kind()
+            else:
+                copy[name] = _plain(item, tables)
         return copy
     if type(value) is tuple:
-        return tuple(map(plain, value))
+        return tuple([_plain(item, tables) for item in value])
     return str(value) if isinstance(value, StoredText) else value
+
+
+def _is_table(rows: list[Any]) -> bool:
+    for row in rows:
+        if type(row) is not dict or not _SCALARS.issuperset(map(type, row.values())):
+            return False
+    return True

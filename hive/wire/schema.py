@@ -196,5 +196,9 @@ def label_of_untrusted(body: bytes) -> str:
 
 def version_of_untrusted(body: bytes) -> int:
     """The byte after a record's label: its version, if that is below 128."""
-    at = (3 if body[:1] == b"\xdc" else 1) + 1 + len(label_of_untrusted(body))
-    return body[at] if at < len(body) else 0
+    start = 3 if body[:1] == b"\xdc" else 1
+    try:
+        mark = body[start]
+        return body[start + 1 + (mark & 0x1F if mark >> 5 == 0b101 else 0)]
+    except IndexError:
+        return 0

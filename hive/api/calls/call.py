@@ -600,6 +600,8 @@ class Call:
         prefix = digits_of(prefix)
         octets = bytes.fromhex(prefix[: len(prefix) // 2 * 2])
         if len(prefix) == 2 * DIGEST_BYTES:
+            if (named := self.get(octets, with_proof=with_proof)) and named.row:
+                return self.require_in_scope(named)
             ids = list(filter(self.node.store.has, [DeltaId(octets)]))
         else:
             stored = self.node.store.ids_with_prefix(octets, PREFIX_MATCH_COUNT_MAX)

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.delta import Delta
@@ -15,7 +15,6 @@ from hive.memory.deltas.receipt import stored_receipt
 from hive.memory.deltas.tasks import task_of
 from hive.memory.proofs.fork import ForkProof
 from hive.memory.stored_text import TextSource, stored
-from hive.node import clocks
 from hive.node.facades.retention import Retention
 from hive.node.presentation import views
 from hive.node.presentation.erased_scopes import has_content, shown_name
@@ -34,14 +33,12 @@ class Renderer:
         self._retention = retention
 
     def memories(
-        self, deltas: Iterable[Held], provenances: Provenances, cache: MemoryCache
+        self, deltas: Sequence[Held], provenances: Provenances, cache: MemoryCache
     ) -> list[View | None]:
         """None for a delta that is no memory, or is forgotten, hidden, expired or damaged."""
-        now = clocks.read()
         found: list[View | None] = []
-        for held in deltas:
+        for held, shown in zip(deltas, self._retention.batch_as_of_now(deltas), strict=True):
             view = None
-            shown = self._retention.as_of_now(held, now)
             if held.state is State.LIVE and (content := cache.content(shown)):
                 view = views.content_view(held.delta, content)
                 self._add_provenance(view, held.delta, provenances)

@@ -5,7 +5,7 @@ It is the first half of the read gate; `hive.api.read_gate` checks the finished 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from hive.memory.deltas.bodies import Body, Content
@@ -58,10 +58,7 @@ class Retention:
         return lambda held: is_recallable(self._core, self._expiry, held, namespaces)
 
     def as_of_now(self, held: Held, now: Now | None = None) -> Held:
-        """Returns `held` itself, or a copy without the body if it has expired or is hidden.
-
-        A caller with many deltas reads the clock once, and passes `now`.
-        """
+        """Returns `held` itself, or a copy without the body if it has expired or is hidden."""
         now = now or clocks.read()
         hidden = self._core.hidden
         if hidden.earlier_versions_ms and hidden.has_expired(held.delta.id, now):
@@ -69,6 +66,25 @@ class Retention:
         held = hidden.as_read(held, self._core.trust.org_of)
         is_over = held.delta.body and self._expiry.is_hidden(held.delta.header, now)
         return _without_body(held) if is_over else held
+
+    def batch_as_of_now(self, deltas: Sequence[Held]) -> list[Held]:
+        """`as_of_now` for each delta, at one instant.
+
+        Whether anything is hidden, and whether a namespace has a retention period, is asked once.
+        In the usual case only a delta's own expiry is left, and that is one of its parents.
+        """
+        now = clocks.read()
+        names = {held.delta.header.namespace for held in deltas}
+        if self._core.hidden.may_hide_any:
+            restricted = names
+        else:
+            restricted = {name for name in names if self._expiry.expired_up_to_ms(name, now)}
+        return [
+            self.as_of_now(held, now)
+            if held.delta.header.parents or held.delta.header.namespace in restricted
+            else held
+            for held in deltas
+        ]
 
     def body(self, held: Held) -> Body | None:
         """The decoded body, if it may be shown and is intact. Its strings are `StoredText`."""

@@ -21,7 +21,7 @@ from hive.memory.deltas.delta import ACTION_OF, Delta, Header, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Head, Held, State
 from hive.memory.deltas.metadata import parse_metadata
-from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.memory.deltas.receipt import parse_receipt_untrusted, stored_receipt
 from hive.memory.deltas.tasks import task_of
 from hive.memory.proofs.fork import ForkProof
 from hive.memory.reissue import cited_parents, origins_of
@@ -202,9 +202,8 @@ def admitted_at_ms(delta: Delta) -> int:
 def provenance(core: Core, delta: Delta) -> View:
     """The author, the writer node and the author's verified chain up to the root."""
     leaf = core.trust.chain_of(RecordId(delta.header.leaf))
-    proof = parse_receipt_untrusted(delta.receipt) if delta.receipt else None
-    node_record = RecordId(proof.receipt.node_record) if proof else None
-    writer = core.trust.chain_of(node_record) if node_record else None
+    receipt = stored_receipt(delta.receipt) if delta.receipt else None
+    writer = core.trust.chain_of(RecordId(receipt.node_record)) if receipt else None
     label = NodeLabels(core.trust).of(writer) if writer else ""
     return {
         "author": delta.header.author.hex(),
@@ -219,7 +218,7 @@ def provenance(core: Core, delta: Delta) -> View:
         "writer_org_name": writer.org_name if writer else "",
         "region": writer.region if writer else "",
         "hlc_ms": hlc_wall_ms(delta.header.hlc),
-        "admitted_at_ms": proof.receipt.admitted_at_ms if proof else 0,
+        "admitted_at_ms": receipt.admitted_at_ms if receipt else 0,
         "time_attested_by": "admitting node",
         "chain": chain_view(core, leaf),
     }

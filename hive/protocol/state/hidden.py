@@ -56,6 +56,11 @@ class HiddenDeltas:
         return id in self._forget_counts or id in self.edits
 
     @property
+    def may_hide_any(self) -> bool:
+        """False if `as_read` changes no delta, and `has_expired` is true of none."""
+        return bool(self._forget_counts or self.withheld or self.earlier_versions_ms)
+
+    @property
     def targets(self) -> frozenset[bytes]:
         """The ids that early forgets name. It is the same object until they change."""
         if self._targets is None:

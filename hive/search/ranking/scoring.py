@@ -137,7 +137,7 @@ class Statistics:
 class Corpus:
     """Several namespaces laid end to end; a *position* is an index into the whole.
 
-    It stays valid until the index changes.
+    It stays valid until one of them changes.
     """
 
     def __init__(self, parts: Sequence[Part], config: RankingConfig) -> None:

@@ -127,12 +127,13 @@ class VectorIndex:
         self._uses.note(held)
         return held.columns
 
-    def encode_idle(self) -> bool:
+    def encode_idle(self) -> list[str]:
         """Counts one use of the index, and encodes a few small namespaces that have become idle.
 
-        If it returns True, `Columns` that the caller kept may no longer receive changes.
+        Returns their names. `Columns` of theirs that the caller kept no longer receive changes.
         """
-        uses, has_encoded = self._uses, False
+        uses = self._uses
+        encoded = []
         uses.count += 1
         for held, used in list(islice(uses.last.items(), ENCODED_PER_USE)):
             if uses.count - used <= IDLE_USE_COUNT:
@@ -140,8 +141,8 @@ class VectorIndex:
             del uses.last[held]
             if held.is_small and isinstance(held.stored, Columns):
                 held.stored = EncodedColumns(b"".join(held.stored.chunks()), self._dimensions)
-                has_encoded = True
-        return has_encoded
+                encoded.append(held.name)
+        return encoded
 
     @property
     def row_count(self) -> int:

@@ -466,7 +466,7 @@ def test_a_change_frees_the_sketch_and_its_segments_without_the_garbage_collecto
     try:
         filter = RecallFilter(orgs=(b"org1",))
         index.query(Query("file name", ("n",), 10, filter=filter, is_narrowed=True))
-        sketch = weakref.ref(index._sketched[1])
+        sketch = weakref.ref(index._scopes.sketch.value)
         index.forget([1])
         assert sketch() is None
     finally:

@@ -81,7 +81,7 @@ def test_a_forgotten_text_leaves_the_kept_columns():
     [(_, columns)] = index._columns("n")
     assert zlib.crc32(fields[0].value) in columns.catalogue._fields._checksums
     index.forget([1])
-    assert (columns._layouts, index._cached) == ({}, [])
+    assert (columns._layouts, index._scopes.corpora) == ({}, [])
     assert not any(columns.catalogue._fields._checksums)
     layout = columns.layout(NO_FILTER, layout_key(NO_FILTER))
     assert (layout.lengths[0], layout.has_neighbour.any()) == (0, False)
