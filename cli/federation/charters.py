@@ -25,7 +25,7 @@ from ..common.times import moment
 from .ceremonies import present_ms, read_founded, write_made
 from .review import review
 
-_IN_FORCE: Final = "The governance log already has these voters and settings. Nothing changed."
+_UNCHANGED: Final = "The governance log already has these voters and settings. Nothing changed."
 
 
 def draft(
@@ -43,11 +43,11 @@ def draft(
     with session.client() as client:
         drafted = client.call("governance_draft", action=action, **options)
         session.warn(drafted)
-        if drafted["in_force"]:
+        if drafted["is_applied"]:
             status = client.call("governance_status")
             position = {"generation": status["generation"], "index": status["index"]}
             unwritten = f" {output} was not written." if output else ""
-            session.emit(position | {"changed": False}, _IN_FORCE + unwritten)
+            session.emit(position | {"changed": False}, _UNCHANGED + unwritten)
             return
         if drafted.get("warnings") and not is_confirmed and output is None:
             session.confirm("Continue anyway?")
@@ -148,7 +148,7 @@ def _describe(file: CharterFile) -> dict[str, Any]:
 
 def _report(session: Session, file: CharterFile, position: dict[str, Any]) -> None:
     if not position["changed"]:
-        session.emit(position, _IN_FORCE)
+        session.emit(position, _UNCHANGED)
         return
     charter = file.signed.charter
     what = "The voter change starts" if charter.action == VOTERS else "The governance log starts"

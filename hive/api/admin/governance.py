@@ -117,7 +117,7 @@ class Drafted(Warned):
     """The text of a charter file."""
 
     charter: str
-    in_force: Annotated[bool, "The log has these terms already, so applying it changes nothing."]
+    is_applied: Annotated[bool, "The log has these terms already, so applying it changes nothing."]
 
 
 class Position(TypedDict):
@@ -286,8 +286,8 @@ async def governance_draft(
     for name in voters:
         if others := unchosen_namesakes(call.node, name, file.signed.charter.voters):
             call.warnings.append(also_fits(name, others))
-    in_force = is_in_force(call.node, file.signed.charter)
-    return {"charter": file.to_text().decode(), "in_force": in_force}
+    is_applied = is_in_force(call.node, file.signed.charter)
+    return {"charter": file.to_text().decode(), "is_applied": is_applied}
 
 
 async def _prepare_reset(call: Call) -> None:
