@@ -106,6 +106,7 @@ nav:
           - reference/clients.md
           - reference/credentials.md
       - Operate:
+          - reference/apply.md
           - reference/membership.md
           - reference/renewal.md
           - reference/moving.md

@@ -75,7 +75,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "postgres",
     ),
     "Access": ("agent", "token", "workload", "capabilities", "keys", "revoke"),
-    "Federation": ("found", "org", "governance", "policy", "upgrade"),
+    "Federation": ("apply", "found", "org", "governance", "policy", "upgrade"),
     "Compliance": ("audit", "subject"),
     "Simulation": ("simulate", "bench"),
 }

@@ -45,6 +45,8 @@ EXIT_CODES = {
     output.STORE: "store or disk: full, damaged, in use or not writable",
     output.KEY: "key or passphrase: wrong, missing, damaged or readable by others",
     output.NOT_DURABLE: "stored, not yet durable; the ids are on stdout, for `hive wait`",
+    output.WAITING: "`hive apply` waits for others",
+    output.WORK_FOUND: "`hive apply --dry-run` found work",
 }
 
 DEPENDENCY_ALERT = "HiveDependencyFailing"

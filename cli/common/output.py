@@ -18,7 +18,7 @@ import click
 
 from hive.errors import HiveError
 
-OK, FAILED, USAGE, REFUSED, UNREACHABLE, STORE, KEY, NOT_DURABLE = range(8)
+OK, FAILED, USAGE, REFUSED, UNREACHABLE, STORE, KEY, NOT_DURABLE, WAITING, WORK_FOUND = range(10)
 
 NAMED_COUNT_MAX: Final = 5
 """How many names of a list a message shows."""

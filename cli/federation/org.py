@@ -14,6 +14,7 @@ from ..common.inputs import NAME, NEW_FILE, OLD_FILE
 from ..common.session import Session
 from . import org_departures
 from .found import FEDERATION, FOUNDER, OUTPUT, sign_of
+from .org_entry import entry
 from .org_requests import COMMANDS, FOUNDER_PASSPHRASE
 
 
@@ -266,6 +267,7 @@ def admit(session: Session, file: Path) -> None:
 for _command in (
     *COMMANDS,
     *org_departures.COMMANDS,
+    entry,
     propose,
     sign_of("org"),
     combine,

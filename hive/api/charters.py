@@ -83,6 +83,16 @@ def is_in_force(node: Node, charter: Charter) -> bool:
     )
 
 
+def is_current(node: Node, charter: Charter) -> bool:
+    """Whether a change of the voters was drafted since their last change, and can take effect.
+
+    A charter that names a future entry is not, because it could undo a change up to that entry.
+    """
+    log = node.governance.status()
+    is_recent = log.target.index <= charter.index <= log.index
+    return charter.generation == log.charter_generation and is_recent
+
+
 def describe_change(node: Node, charter: Charter) -> dict[str, object]:
     """All that a charter changes in this node's log, for a root holder to review."""
     target = node.governance.status().target
@@ -98,6 +108,8 @@ def describe_change(node: Node, charter: Charter) -> dict[str, object]:
     change: dict[str, object] = {
         "removes_voters": missing(target.voters, charter.voters),
         "adds_voters": missing(charter.voters, target.voters),
+        "voters": [voter.node.hex() for voter in charter.voters],
+        "is_current": is_current(node, charter),
     }
     if charter.faults != target.faults:
         change["faults"] = charter.faults

@@ -48,6 +48,8 @@ TOPICS: Final = (
     "admin.tokens",
     "credentials.workloads",
     "admin.governance",
+    "admin.voter_requests",
+    "admin.nodes",
     "policy.upgrade",
     "policy.actions",
     "policy.policies",

@@ -1,12 +1,17 @@
 """One-line invites, and the messages with which an organisation asks to join.
 
 An organisation's invite admits nobody: it allows one request, which the root's holders decide.
+
+A *pinned* invite accepts only one organisation's id. Its secret is therefore no secret: both sides
+derive it from that id, and nobody has to send it. Whoever knows the id can forge a refusal, but no
+approval, because the newcomer verifies its record against the federation's id.
 """
 
 from __future__ import annotations
 
 import base64
 import re
+from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
@@ -40,6 +45,9 @@ PROJECT: Final = "project"
 """The kind that holds a `ProjectInvite`."""
 _TOKEN: Final = re.compile(rf"\s*hive:({ORG}|{WRITER}|{STANDBY}|{PROJECT}):(.*)", re.DOTALL)
 _CHECK_BYTES: Final = 4
+ATTEMPT_MAX: Final = 255
+_PINNED: Final = b"pinned:"
+"""The start of a pinned invite's secret. The attempt's number and a digest of the id follow."""
 
 Namespaces = Annotated[tuple[str, ...], Array(Text(NAMESPACE_BYTES_MAX), CAPABILITY_COUNT_MAX)]
 Names = Annotated[tuple[str, ...], Array(Text(NAME_BYTES_MAX), REGION_COUNT_MAX)]
@@ -96,6 +104,12 @@ def _read_line(untrusted: str) -> tuple[str, bytes]:
     return found[1], body
 
 
+def pinned_secret(federation: bytes, org: bytes, attempt: int) -> bytes:
+    """The secret of an invite that only this organisation can use. Each attempt has another."""
+    start = _PINNED + bytes([attempt])
+    return (start + digest("hive/pinned-invite", federation + org + start))[:SECRET_BYTES]
+
+
 @record("org-invite", 1, bytes_max=2 * RECORD_BYTES_MAX, kw_only=True)
 class OrgInvite(Record):
     """Where to ask, and the name and rights that the organisation's card must have."""
@@ -112,6 +126,15 @@ class OrgInvite(Record):
     secret: Annotated[bytes, Octets(SECRET_BYTES, SECRET_BYTES)]
     not_after_ms: Annotated[int, Integer()]
 
+    @property
+    def attempt(self) -> int:
+        """The number of a pinned invite; 0 for a secret one."""
+        return self.secret[len(_PINNED)] if self.secret.startswith(_PINNED) else 0
+
+    def admits(self, org: bytes) -> bool:
+        """Whether the organisation with this id may use the invite."""
+        return not self.attempt or self.secret == pinned_secret(self.federation, org, self.attempt)
+
     def offers(self, card: Card) -> bool:
         """Whether the card claims exactly what this invite offers."""
         fields = ("name", "namespaces", "regions", "assertions", "node_quota")
@@ -120,6 +143,12 @@ class OrgInvite(Record):
     def subject(self, card: bytes) -> Digest:
         """What the organisation's key signs to prove that the card is its own."""
         return digest("hive/join-request", invite_id(self.secret) + card)
+
+
+def invite_digest(invite: OrgInvite) -> str:
+    """Identifies a pinned invite with its rights, whatever its addresses and its expiry."""
+    terms = replace(invite, addresses=(), not_after_ms=0)
+    return digest("hive/invite-terms", terms.to_body()).hex()
 
 
 @record("join-request", 1, bytes_max=RECORD_BYTES_MAX + 256)

@@ -37,7 +37,7 @@ from hive.federation.file import (
     what_rests_under,
 )
 from hive.federation.governance_files import CharterFile, roots_of
-from hive.federation.invites import Names, Namespaces
+from hive.federation.invites import Names, Namespaces, OrgInvite
 from hive.federation.renewal import propose_succession, require_committed, require_holders
 from hive.federation.rights import CoOwnership, read_grant
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
@@ -127,6 +127,17 @@ def org_fingerprint(federation: bytes, org: Card | OrgRecord) -> str:
         keys = (org.org, org.org, org.org_threshold)
     else:  # the two digests differ after a rotation
         keys = (Inception(org.inception), org_inception(org.keys, org.next_digests), org.threshold)
+    return _org_fingerprint(federation, org, keys)
+
+
+def pinned_fingerprint(invite: OrgInvite, org: bytes) -> str:
+    """The fingerprint of the request that the organisation with this id makes with an invite."""
+    return _org_fingerprint(invite.federation, invite, (org, org, 1))
+
+
+def _org_fingerprint(
+    federation: bytes, org: Card | OrgRecord | OrgInvite, keys: tuple[bytes, bytes, int]
+) -> str:
     rights = (org.namespaces, org.regions, org.assertions, org.node_quota)
     return _fingerprint(encode((federation, org.name, keys, rights)))
 

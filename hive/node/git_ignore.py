@@ -13,6 +13,8 @@ IGNORE_FILE: Final = ".gitignore"
 OWN_NAMES: Final = (
     "agent-*.letter",
     "agents.sqlite*",
+    "apply.json*",
+    "apply.lock",
     "before-move*",
     "calibration",
     "claims.jsonl",

@@ -24,6 +24,7 @@ def ann(tmp_path, forked_nodes):
 
 
 LINES = """
+apply notes.jsonl => line 1
 forget {held} => policy
 forget -n home/hold => policy
 forget -n home/free =>

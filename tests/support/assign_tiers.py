@@ -28,6 +28,7 @@ MAIN_SCENARIOS = (
     "test_generated_pages_are_current",
     # Without these, the default tier would never call some operation or command.
     "test_a_benchmark_size_that_is_too_small_is_refused_before_it_runs",
+    "test_a_file_is_printed_edited_accepted_and_applied",
     "test_a_key_backup_covers_derived_agents_that_are_issued_after_it",
     "test_a_large_contradiction_is_marked_as_truncated",
     "test_a_memory_is_updated_listed_and_forgotten_by_filter",

@@ -20,6 +20,7 @@ from hive.api.charters import draft_charter, find_voter, is_in_force, org_names,
 from hive.api.governance import POLL_S, decide, propose, read_index
 from hive.api.namesakes import also_fits
 from hive.errors import ConfigError, QuorumNotMet, StateError
+from hive.federation.file import issuers_of
 from hive.federation.governance_files import (
     CharterFile,
     LogHeader,
@@ -36,6 +37,7 @@ from hive.protocol.certified_log.charter import RESET, SignedCharter, verify_cha
 from hive.protocol.certified_log.entries import Certified, Voter
 from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX, quorum_size
 from hive.protocol.consensus.service import SubmitCharter, TransferLeadership
+from hive.trust.records import NodeRecord
 from hive.wire.ids import Inception
 
 PROBE_S: Final = 1.5
@@ -50,6 +52,8 @@ class VoterView(TypedDict):
     org: str
     region: str
     peer: str
+    node: Annotated[str, "The node's id."]
+    has_known_key: Annotated[bool, "Whether this node has that node's record with the voter's key."]
     role: Literal["leader", "voter", "learner", "leaving"]
     connected: bool
 
@@ -68,6 +72,10 @@ class GovernanceStatus(TypedDict):
     quorum: int
     voters: list[VoterView]
     changing: bool
+    charter_index: Annotated[int, "The entry that chose the present voters."]
+    former_voters: Annotated[list[str], "The ids of the nodes that were voters before."]
+    issuers: Annotated[list[str], "The organisations that issue freshness statements."]
+    checkpoint: Annotated[str, "What protects a newcomer from a forged log; empty if none yet."]
     nodes: int
     frontier_ms: int
     protocol: int
@@ -156,6 +164,10 @@ async def governance_status(call: Call) -> GovernanceStatus:
         "quorum": quorum_size(len(configuration.voters), configuration.faults) if views else 0,
         "voters": views,
         "changing": log.is_changing,
+        "charter_index": log.target.index,
+        "former_voters": _former_voters(call),
+        "issuers": _freshness_issuers(call),
+        "checkpoint": governance.checkpoint().hex(),
         "nodes": len(governance.members()),
         "frontier_ms": log.frontier_ms,
         "protocol": log.protocol,
@@ -164,6 +176,25 @@ async def governance_status(call: Call) -> GovernanceStatus:
         "archive": log.keeps_history,
         "warnings": governance.warnings(),
     }
+
+
+def _former_voters(call: Call) -> list[str]:
+    log = call.node.governance.status()
+    changes = call.node.governance.milestones(log.index + 1)
+    sets = (voters for change in changes for voters in change.entry.voters)
+    ever = {voter.node.hex() for voters in sets for voter in voters.members}
+    return sorted(ever - {voter.node.hex() for voter in log.voters})
+
+
+def _freshness_issuers(call: Call) -> list[str]:
+    trust, names = call.node.trust, org_names(call.node)
+    orgs = {signed.record.inception: signed.record.org for signed in issuers_of(trust)}
+    return sorted({names.get(orgs.get(id, b""), id.hex()[:16]) for id in trust.freshness_issuers})
+
+
+def _has_known_key(call: Call, voter: Voter) -> bool:
+    records = (signed.record for signed in call.node.trust.members_of(voter.key, voter.org))
+    return any(isinstance(each, NodeRecord) and each.inception == voter.node for each in records)
 
 
 def _voter_view(call: Call, voter: Voter) -> VoterView:
@@ -175,6 +206,8 @@ def _voter_view(call: Call, voter: Voter) -> VoterView:
         "org": org_names(call.node).get(voter.org, voter.org.hex()[:12]),
         "region": voter.region,
         "peer": peer.hex(),
+        "node": voter.node.hex(),
+        "has_known_key": _has_known_key(call, voter),
         "role": "learner" if peer in configuration.learners else "leaving",
         "connected": call.node.network.is_connected(peer),
     }

@@ -14,7 +14,7 @@ from hive.api.promotion import mark_own_record
 from hive.custody.location import PKCS11, VAULT, is_device
 from hive.custody.signer import Signer
 from hive.errors import ConfigError, NotPermitted, StateError
-from hive.federation.invites import STANDBY, WRITER, write_token
+from hive.federation.invites import STANDBY, WRITER, parse_invite, write_token
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
@@ -152,6 +152,7 @@ async def invite(
         "name": name,
         "kind": kind,
         "hours": hours,
+        "expires_ms": parse_invite(text).not_after_ms,
         "uses": uses,
         "addresses": list(reachable.addresses),
         "relays": list(reachable.relays),

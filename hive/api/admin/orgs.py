@@ -14,13 +14,20 @@ from hive.api.admin.revocations import cut_off_count
 from hive.api.admin.root_terms import is_satisfied, require_no_renewal_wanted
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
-from hive.api.calls.schema import Range
+from hive.api.calls.schema import Pattern, Range
 from hive.api.charters import describe_change
 from hive.api.hosts.invites import warn_of_personal_memories
 from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import ConfigError, HiveError, MalformedFrame, NotFound, NotPermitted, StateError
-from hive.federation.file import lineage, newest
-from hive.federation.invites import ORG, OrgInvite, write_token
+from hive.federation.file import Founded, lineage, newest
+from hive.federation.invites import (
+    ATTEMPT_MAX,
+    ORG,
+    OrgInvite,
+    invite_digest,
+    pinned_secret,
+    write_token,
+)
 from hive.federation.requests import (
     APPROVED,
     EXPEL,
@@ -65,12 +72,14 @@ from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.identity.departures import departures
 from hive.trust.identity.invite import SECRET_BYTES, with_checkpoint
 from hive.trust.identity.issuing import NODE_QUOTA, NodePlace
-from hive.trust.records import PagedRevocation
+from hive.trust.records import PagedRevocation, RootRecord
 
 GOSSIP_WAIT_S: Final = 10
 POLL_S: Final = 0.01
 
 At = Annotated[str, "Ask only the node at this host:port, or at RELAY_HOST:PORT/PEER_ID."]
+Id = Annotated[str, Pattern("^([0-9a-f]{64})?$")]
+Hex = Annotated[str, Pattern("^([0-9a-f]{2}){0,256}$")]
 
 
 @operation(cost=Cost.ANSWER)
@@ -83,6 +92,10 @@ async def org_invite(
     assertions: Sequence[str] = (),
     nodes: int = NODE_QUOTA,
     hours: int = 24,
+    regions: Annotated[Sequence[str], Range(0, REGION_COUNT_MAX), "Further regions."] = (),
+    id: Annotated[Id, "Accept only this organisation. The invite is then no secret."] = "",
+    attempt: Annotated[int, Range(1, ATTEMPT_MAX), "With `id`: the invite's number."] = 1,
+    checkpoint: Annotated[Hex, "With `id`: the checkpoint that the organisation has."] = "",
 ) -> View:
     """Invite an organisation to ask the root's holders for membership."""
     node, ledger = call.node, call.node.identity.org_requests.ledger
@@ -96,8 +109,13 @@ async def org_invite(
     if not 1 <= hours <= INVITE_HOURS_MAX or not 1 <= nodes <= 10**6:
         hint = f"use 1 to {INVITE_HOURS_MAX} hours and 1 to 1000000 nodes"
         raise ConfigError("hours or nodes is out of range", hint=hint)
-    if region:
-        require_place(NodePlace(region, ZONE, CELL))
+    regions = sorted({*regions, region} if region else set(regions))
+    if len(regions) > REGION_COUNT_MAX:
+        raise ConfigError("too many regions", hint=f"give at most {REGION_COUNT_MAX}")
+    for each in regions:
+        require_place(NodePlace(each, ZONE, CELL))
+    if id:
+        node.governance.require_checkpoint(bytes.fromhex(checkpoint))
     if shared is None:
         own = member(ledger.founded, ledger.org_name).record.namespaces
         shared = [COMMONS] if COMMONS in own else []
@@ -106,16 +124,21 @@ async def org_invite(
     require_available(ledger.founded, name, namespaces or [name], (), ledger.org_name)
     require_available(ledger.founded, name, shared, shared, ledger.org_name)
     reachable = node.kinds.invites.with_standbys(node.identity.relays.for_invite())
+    if id:
+        secret = pinned_secret(node.federation, bytes.fromhex(id), attempt)
+        reachable = reachable._replace(relays=())  # only a random secret can name relays
+    else:
+        secret = reachable.secret(clocks.entropy(SECRET_BYTES))
     invite = OrgInvite(
         federation=call.node.federation,
         addresses=reachable.addresses,
         name=name,
         namespaces=owned,
         shared=tuple(dict.fromkeys(shared)),
-        regions=(region,) if region else (),
+        regions=tuple(regions),
         assertions=tuple(sorted(set(assertions))),
         node_quota=nodes,
-        secret=reachable.secret(clocks.entropy(SECRET_BYTES)),
+        secret=secret,
         not_after_ms=now_ms() + hours * HOUR_MS,
     )
     await ledger.invite(invite)
@@ -145,10 +168,13 @@ async def org_list(call: Call, records: Annotated[bool, "Add their records."] = 
         "federation": trust.federation.hex(),
         "holders": [entry.holder for entry in root.keys],
         "threshold": root.threshold,
+        "root": founded.root.id.hex(),
         "root_expires_ms": root.not_after_ms,
+        "earlier_roots": _earlier_roots(founded),
         "organisations": [
             {
                 "name": org.record.name,
+                "id": org.record.inception.hex(),
                 "namespaces": list(org.record.namespaces),
                 "expires_ms": chain.not_after_ms,
                 "is_revoked": trust.is_revoked(chain),
@@ -168,19 +194,31 @@ async def org_list(call: Call, records: Annotated[bool, "Add their records."] = 
     return found
 
 
+def _earlier_roots(founded: Founded) -> list[View]:
+    """Each combination of holders and threshold that a root before the present one had."""
+    terms = dict.fromkeys(
+        (tuple(sorted(entry.holder for entry in root.keys)), root.threshold)
+        for signed in founded.state.records_of(RootRecord)
+        if isinstance(root := signed.record, RootRecord) and signed.id != founded.root.id
+    )
+    return [{"holders": list(holders), "threshold": threshold} for holders, threshold in terms]
+
+
 @operation(read_only=True, cost=Cost.ANSWER)
 async def org_requests(call: Call, at: At = "", closed: bool = False) -> View:
     """List pending requests to the root's holders and, if `closed`, this node's decided ones."""
     node = call.node
-    pending, silent = await _pending(node, at)
-    shown = [_view(node, each) for each in pending]
+    pending, silent = await pending_requests(node, at)
+    shown = [request_view(node, each) for each in pending]
     for entry in () if at else await node.identity.org_requests.ledger.entries():
         sponsor = node.identity.org_requests.ledger.org_name
         if entry.request and closed and not entry.is_open:
-            shown.append(_view(node, Located(entry.request, sponsor)))
+            shown.append(request_view(node, Located(entry.request, sponsor)))
         elif (invite := entry.unused_invite) and (closed or entry.is_open):
             state = "invited" if entry.is_open else EXPIRED
             view = {"name": invite.name, "kind": JOIN, "state": state, "sponsor": sponsor}
+            if invite.attempt:
+                view["pinned"] = invite_digest(invite)
             shown.append({**view, "expires_ms": invite.not_after_ms})
     return {"requests": shown, "unanswered": silent}
 
@@ -190,7 +228,7 @@ async def org_request(call: Call, name: str, fingerprint: str = "", at: At = "")
     """Return one pending request with its proposal, for signing outside the node."""
     located = _oldest_first(await _find(call.node, name, fingerprint, at))[0]
     return {
-        "request": _view(call.node, located),
+        "request": request_view(call.node, located),
         "terms": base64.b64encode(located.request.to_body()).decode(),
         "proposal": _tally(call.node, located).proposal.decode(),
     }
@@ -211,7 +249,7 @@ async def org_approve(
     equal = _oldest_first(await _find(node, name, fingerprint, at))
     located = equal[0]
     tally = _tally(node, located)
-    terms = _view(node, located)
+    terms = request_view(node, located)
     if located.request.kind in (JOIN, GRANT) and name != node.identity.org_requests.ledger.org_name:
         gained = terms.get("adds", terms).get("namespaces", ())
         call.warnings += exposure_warnings(node, gained, name)
@@ -222,13 +260,13 @@ async def org_approve(
             raise ConfigError("the vote is not base64", hint="use `hive org approve`") from None
         tally.with_vote(given, now_ms())  # raises for a wrong signature
         after = await _send(node, located, replace(given, request=located.request.id))
-        return _view(node, after)
+        return request_view(node, after)
     tally.require_voter(node.keyring)
     counting, failures = await _approve_all(node, equal)
     if not counting:
         raise failures[0]
     call.warnings += map(str, failures)
-    return _view(node, counting[0])
+    return request_view(node, counting[0])
 
 
 @operation(destructive=True, cost=Cost.ANSWER)
@@ -249,7 +287,7 @@ async def org_reject(
     vote = Vote(request=located.request.id, reason=reason)
     located = await _send(node, located, vote, REJECTED)
     await deliver_to_standbys(call, OrgRequests.name)
-    return _view(node, located)
+    return request_view(node, located)
 
 
 @operation(cost=Cost.ANSWER)
@@ -294,6 +332,7 @@ async def org_holders(
     threshold: int,
     renew: Annotated[bool, "Replace the root keys even if the terms stay the same."] = False,
     collect: Annotated[bool, "Open a request here even if another node has an equal one."] = False,
+    root: Annotated[Id, "Fail unless this is the present `root` of `org_list`."] = "",
 ) -> View:
     """Ask for a new root with these holders, and approve if this node can.
 
@@ -301,6 +340,8 @@ async def org_holders(
     """
     node, ledger = call.node, call.node.identity.org_requests.ledger
     request = replace(ledger.draft(ROOT, ROOT), holders=tuple(sorted(holders)), threshold=threshold)
+    if root not in ("", request.root.hex()):
+        raise StateError("the root has changed meanwhile", hint="see `hive org list`")
     if renew or not is_satisfied(request, ledger.founded.root.record):
         try:
             return await open_request(node, request, collect=collect)
@@ -309,7 +350,7 @@ async def org_holders(
             if root.id == request.root or not is_satisfied(request, root.record):
                 raise
             return _in_force(node, request)
-    pending, _ = await _pending(node, "")
+    pending, _ = await pending_requests(node, "")
     renewals = _with_terms_of(node, request, pending)
     require_no_renewal_wanted(node, request, sorted({located.sponsor for located in renewals}))
     return _in_force(node, request) | _rivals(node, request, pending)
@@ -318,19 +359,21 @@ async def org_holders(
 def _in_force(node: Node, request: Request) -> View:
     """The answer to a request that asks for nothing new."""
     sponsor = node.identity.org_requests.ledger.org_name
-    return _view(node, Located(replace(request, state=APPROVED), sponsor)) | {"changed": False}
+    return request_view(node, Located(replace(request, state=APPROVED), sponsor)) | {
+        "changed": False
+    }
 
 
 async def check_request(node: Node, request: Request) -> list[Located]:
     """Raises unless the request may be opened. Returns all pending requests."""
     _tally(node, Located(request, node.identity.org_requests.ledger.org_name))
-    pending, _ = await _pending(node, "")
+    pending, _ = await pending_requests(node, "")
     equal = _with_terms_of(node, request, pending)
     for other in pending:
         if other in equal or other.request.kind != request.kind:
             continue
         if request.kind == EXPEL and request.name == other.request.name and not equal:
-            if not (shown := _view(node, other).get("fingerprint")):
+            if not (shown := request_view(node, other).get("fingerprint")):
                 continue  # an invalid request must not block this one
             raise StateError(
                 f"{other.sponsor} has already asked to expel {request.name}",
@@ -348,7 +391,9 @@ def _with_terms_of(node: Node, request: Request, pending: Sequence[Located]) -> 
     fingerprint = fingerprint_of(request, node.identity.org_requests.ledger.founded)
     same_kind = (located for located in pending if located.request.kind == request.kind)
     return _oldest_first(
-        located for located in same_kind if _view(node, located).get("fingerprint") == fingerprint
+        located
+        for located in same_kind
+        if request_view(node, located).get("fingerprint") == fingerprint
     )
 
 
@@ -362,7 +407,7 @@ def _rivals(node: Node, request: Request, pending: Sequence[Located]) -> View:
     fingerprint = fingerprint_of(request, node.identity.org_requests.ledger.founded)
     rivals = [
         {key: view[key] for key in ("sponsor", "holders", "threshold", "fingerprint")}
-        for view in (_view(node, each) for each in pending if each.request.kind == ROOT)
+        for view in (request_view(node, each) for each in pending if each.request.kind == ROOT)
         if request.kind == ROOT and view.get("fingerprint", fingerprint) != fingerprint
     ]
     return {"competes_with": rivals} if rivals else {}
@@ -383,8 +428,8 @@ async def open_request(node: Node, request: Request, *, collect: bool = False) -
     is_collected = any(not (collect and located.address) for located in counting)
     if not (is_approved or is_collected):
         await ledger.open(request)
-        counting = [await _approve(node, Located(request, ledger.org_name))]
-    done = _view(node, counting[0]) | rivals
+        counting = [await approve_request(node, Located(request, ledger.org_name))]
+    done = request_view(node, counting[0]) | rivals
     done["changed"] = any(located not in equal for located in counting)
     return done | ({"warnings": [str(error) for error in failures]} if failures else {})
 
@@ -400,7 +445,7 @@ async def _approve_all(
     failures: list[HiveError] = []
     for located in equal:
         try:
-            after = await _approve(node, located)
+            after = await approve_request(node, located)
             if after.request.state == APPROVED:
                 return [after], failures
             if located.address:
@@ -421,7 +466,7 @@ def _require_counted(node: Node, located: Located) -> None:
         raise StateError(f"{located.sponsor} does not act on the votes for its request", hint=hint)
 
 
-async def _approve(node: Node, located: Located) -> Located:
+async def approve_request(node: Node, located: Located) -> Located:
     """Votes with this node's keys, in both rounds if its vote completes the first."""
     for _ in range(2):
         if located.request.state != PENDING:
@@ -467,7 +512,8 @@ def _tally(node: Node, located: Located) -> Tally:
     )
 
 
-async def _pending(node: Node, at: str) -> tuple[list[Located], list[str]]:
+async def pending_requests(node: Node, at: str) -> tuple[list[Located], list[str]]:
+    """The requests at all nodes, or only at `at`, and the nodes that did not answer."""
     await node.standbys.settled()
     found, silent = (
         (await node.identity.org_requests.ask(at), [])
@@ -490,7 +536,7 @@ async def _pending(node: Node, at: str) -> tuple[list[Located], list[str]]:
 
 async def _find(node: Node, name: str, fingerprint: str, at: str) -> list[Located]:
     """The pending requests with this name, which all have the same terms. Our own comes first."""
-    pending, silent = await _pending(node, at)
+    pending, silent = await pending_requests(node, at)
     named = [each for each in pending if each.request.name == name]
     if not named:
         raise NotFound(
@@ -509,7 +555,7 @@ async def _find(node: Node, name: str, fingerprint: str, at: str) -> list[Locate
             f"`hive org reject {name}`",
         )
     if fingerprint and len(named) > 1:
-        named = [each for each in named if "problem" not in _view(node, each)] or named
+        named = [each for each in named if "problem" not in request_view(node, each)] or named
     # A join is answered by the node that invited, so two of them are not interchangeable.
     is_join = any(each.request.kind == JOIN for each in named)
     if len(named) > 1 and (not fingerprint or (is_join and named[0].address)):
@@ -533,7 +579,8 @@ def _additions(grant: Rights | CoOwnership) -> View:
     return {k: v for k, v in (added | {"nodes": grant.node_quota}).items() if v}
 
 
-def _view(node: Node, located: Located) -> View:
+def request_view(node: Node, located: Located) -> View:
+    """A request's terms as this node derives them, and its votes."""
     request, founded = located.request, node.identity.org_requests.ledger.founded
     view: View = {"name": request.name, "kind": request.kind, "state": request.state}
     view |= {"sponsor": located.sponsor} | ({"at": located.address} if located.address else {})

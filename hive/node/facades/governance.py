@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from hive.errors import StateError
+from hive.errors import ConfigError, StateError
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.presentation.labels import listed_names
@@ -223,6 +223,24 @@ class Governance:
         """The checkpoint for an invite; empty until the log has one."""
         trusted = TrustedCheckpoint.of(self._log.ledger)
         return trusted.to_body() if trusted else b""
+
+    def require_checkpoint(self, untrusted: bytes) -> None:
+        """Raises `ConfigError` unless a newcomer with this checkpoint would accept only this log.
+
+        It may be empty only while the log has none.
+        """
+        newest = self.checkpoint()
+        if not untrusted and not newest:
+            return
+        hint = f'set `checkpoint = "{newest.hex()}"`' if newest else "remove the checkpoint"
+        if not untrusted:
+            raise ConfigError("a newcomer needs a checkpoint of the governance log", hint=hint)
+        named = TrustedCheckpoint.from_body_untrusted(untrusted)
+        changes = self.milestones(named.index + 1)
+        held = self.entry(named.index)
+        is_known = held.entry.hash == named.hash if held else named.index < self.status().first
+        if not (is_known and changes and changes[-1].entry.hash == named.voters_hash):
+            raise ConfigError("the checkpoint is not in this node's governance log", hint=hint)
 
     def milestones(self, before: int) -> list[Certified]:
         """The entries below an index that change the voters."""

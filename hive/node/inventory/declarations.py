@@ -430,6 +430,15 @@ INVENTORY: Final = (
         files=("first-settings.partial",),
     ),
     Item(
+        "The set-up file that the operator accepted, and what `hive apply` has done",
+        Scope.OWN,
+        Backup.LEFT_OUT,  # a backup would bring back the acceptance of an older revision
+        Restore.KEPT,
+        Move.ARCHIVED,
+        Erasure.NO_TEXT,
+        files=("apply.json", "apply.json.new", "apply.lock"),
+    ),
+    Item(
         "Keys",
         Scope.OWN,
         Backup.LEFT_OUT,

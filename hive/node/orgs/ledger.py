@@ -283,15 +283,27 @@ class RequestLedger:
             return entries
 
     async def invite(self, invite: OrgInvite) -> None:
-        """Stores an invite. It replaces an unused invite for the same name."""
+        """Stores an invite. It replaces an unused invite for the same name.
+
+        A pinned invite has the same secret each time. It is renewed in place, unless it has ended.
+        """
         async with self._transaction() as entries:
             if any(e.is_open and e.request and e.request.name == invite.name for e in entries):
                 raise StateError(
                     f"{invite.name} has a pending request",
                     hint=f"approve it, or first run `hive org reject {invite.name}`",
                 )
+            same = next((each for each in entries if each.id == invite_id(invite.secret)), None)
+            if self.makers.has_ended(invite.secret) or (same and not same.unused_invite):
+                raise StateError(
+                    f"attempt {invite.attempt} to invite {invite.name} was cancelled or has ended",
+                    hint=f"to invite it again, set `attempt = {invite.attempt + 1}` in its entry",
+                )
             _withdraw(entries, invite.name)
-            _append(entries, Entry(invite, None))
+            if same:
+                same.invite = invite
+            else:
+                _append(entries, Entry(invite, None))
 
     async def withdraw(self, name: str) -> bool:
         """Cancels the unused invite for a name; False if there is none."""
@@ -388,6 +400,8 @@ class RequestLedger:
             card.org_key, JoinRequest.LABEL, invite.subject(asked.card), asked.possession
         ):
             raise NotPermitted("the request is not signed by the organisation's key")
+        if not invite.admits(card.org):
+            raise NotPermitted("the invite is for an organisation with another id")
         if entry.request is None:
             if self.usable_invite(entry) is None:
                 raise NotPermitted("the invite was cancelled: it was withdrawn or replaced")

@@ -564,6 +564,8 @@ OPERATOR_CALLS = {
     "governance_probe": {},
     "governance_draft": {"action": "voters", "voters": [NODE]},
     "governance_apply": _with("charter", _charter),
+    "governance_request": {"voters": [NODE]},
+    "node_list": {},
     "governance_transfer": {"voter": NODE},
     "upgrade_status": {},
     "upgrade_draft": {},
