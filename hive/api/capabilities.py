@@ -9,7 +9,7 @@ from hive.api.calls.arguments import ITEM_COUNT_MAX
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Capabilities
-from hive.api.memories.reading import RECALL_COUNT_MAX
+from hive.api.memories.ranked_pages import RECALL_COUNT_MAX
 from hive.api.registry import operations
 from hive.errors import NotFound, Refused
 from hive.memory.deltas.bodies import KEY_BYTES_MAX, TAG_COUNT_MAX, TEXT_BYTES_MAX

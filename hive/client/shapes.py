@@ -427,6 +427,7 @@ class StoredLink(TypedDict):
     is_from_batch: bool
     sequence: int
     is_from_source: bool
+    has_stances: bool
 
 
 class StoredLinks(TypedDict):

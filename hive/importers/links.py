@@ -20,8 +20,8 @@ from hive.importers.edges.columns import REQUIRED, Findings, Pairs, Row, fields_
 from hive.importers.edges.exports import ExportedState
 from hive.importers.formats.legacy import MisreadingDateReader
 from hive.importers.model import PLACEMENT_FIELDS, Document, Item, Origin, Reading, with_skip_hint
-from hive.importers.passages import canonical
 from hive.importers.text import decode, require_ordered_marks, unfenced
+from hive.store.import_digests import canonical
 
 FILE_BYTES_MAX: Final = 512 * 1_024 * 1_024
 BATCH_COUNT: Final = 4_096

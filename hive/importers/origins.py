@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Sequence, Set
 from dataclasses import replace
-from itertools import compress
 from typing import Final
 
 from hive.errors import ConfigError, NotPermitted, Refused
@@ -99,11 +98,7 @@ def _part(document: Document, wanted: Set[Item | Fact], *, has_others: bool) -> 
     has_item = [item in wanted for item in document.items]
     has_link = [fact in wanted for fact in document.links]
     return replace(
-        document,
-        items=list(compress(document.items, has_item)),
-        places=list(compress(document.item_places(), has_item)),
-        links=list(compress(document.links, has_link)),
-        link_places=list(compress(document.link_places, has_link)),
+        document.part(has_item, has_link),
         entities=document.entities if has_others else [],
         memory_links=document.memory_links if has_others else [],
         records=[],

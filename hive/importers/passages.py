@@ -2,14 +2,8 @@
 
 from __future__ import annotations
 
-import unicodedata
-
 from hive.importers.model import HEADING_SEPARATOR, Item
-
-
-def canonical(passage: str) -> str:
-    """Ignores line wrapping and indentation."""
-    return " ".join(unicodedata.normalize("NFC", passage).split())
+from hive.store.import_digests import canonical
 
 
 def possible_passages(stored: Item) -> set[str]:

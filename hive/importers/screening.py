@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from itertools import accumulate, compress
 from typing import Any
 
 from hive.errors import NotPermitted
 from hive.importers.model import Document, Item
-from hive.importers.passages import canonical
 from hive.memory.credentials import credential_in, secret_in
 from hive.node.memories.screening import credential_warning
+from hive.store.import_digests import canonical
 
 
 def screen(where: Mapping[str, Any], texts: Iterable[tuple[str, Iterable[object]]]) -> list[str]:
@@ -46,17 +45,17 @@ def without_credentials(document: Document) -> Document:
         left_out=document.left_out.copy(),
         invalid_rows=document.invalid_rows.copy(),
         invalid_triples=document.invalid_triples.copy(),
-        links=[],
-        link_places=[],
     )
+    return kept.part(_skip_rows(kept), list(_skip_links(kept)))
+
+
+def _skip_links(document: Document) -> Iterator[bool]:
+    """Reports the links with a credential, and yields for each link whether it stays."""
     for fact, place in zip(document.links, document.link_places, strict=True):
         if kind := credential_in(_joined(fact)):
-            kept.skip(place, f"it has what looks like {kind}")
-            kept.invalid_triples.add(tuple(map(canonical, fact[:3])))
-        else:
-            kept.add_link(fact, place)
-    _remove_items(kept, _skip_rows(kept))
-    return kept
+            document.skip(place, f"it has what looks like {kind}")
+            document.invalid_triples.add(tuple(map(canonical, fact[:3])))
+        yield not kind
 
 
 def _skip_rows(document: Document) -> list[bool]:
@@ -72,22 +71,6 @@ def _skip_rows(document: Document) -> list[bool]:
             is_secret = credential_in(place.encode())  # a place may be the item's own source
             document.skip(document.name if is_secret else place, f"it has what looks like {kind}")
     return stays
-
-
-def _remove_items(document: Document, stays: list[bool]) -> None:
-    if all(stays):
-        return
-    new_position = [0, *accumulate(stays)]
-    records = []
-    for record in document.records:
-        start, stop = record.positions.start, record.positions.stop
-        if all(stays[start:stop]):
-            records.append(
-                record._replace(positions=range(new_position[start], new_position[stop]))
-            )
-    document.places = list(compress(document.item_places(), stays))
-    document.items = list(compress(document.items, stays))
-    document.records = records
 
 
 def _joined(fields: Iterable[object]) -> bytes:

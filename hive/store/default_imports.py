@@ -33,6 +33,16 @@ _STORING_ACTIONS = ("s ", "a ")
 """The starts of the events in which an import stored a row."""
 
 
+class Batch(NamedTuple):
+    """What an import recorded before a batch's first write."""
+
+    source: str
+    name: str
+    """The hashed name of the file."""
+    marks: dict[int, str]
+    """The `text_mark` of each event that stores a row, by the event's position."""
+
+
 class DefaultImport(NamedTuple):
     """One source."""
 
@@ -40,12 +50,10 @@ class DefaultImport(NamedTuple):
     """Its stored versions, without those that a source with a named namespace has too."""
     own_ids: list[DeltaId]
     """Those that no other source has. Two exports of one chat have the same memories."""
-    unfinished_names: set[str]
-    """The hashed file name of each batch that was interrupted, so that its ids are unknown."""
     is_recorded: bool
     """False if only the list of projects shows how it was imported."""
-    unfinished_ms: list[int]
-    """When each of those batches began."""
+    unfinished: list[Batch]
+    """The batches that were interrupted, so that their ids are unknown."""
     listed_ids: Container[str]
     """The ids that any source of the project has, in hexadecimal. No such batch wrote them."""
 
@@ -89,8 +97,7 @@ class _History:
         self._recorded: dict[str, bool] = {}
         self._beginnings: dict[str, tuple[int, bool]] = {}
         """By source: when it began, and whether its namespace was listed by then."""
-        self._batches: dict[str, tuple[str, str, int, list[bool]]] = {}
-        """By batch: its source, hashed file name and time, and which of its events store a row."""
+        self._batches: dict[str, Batch] = {}
         self._ids: dict[str, list[tuple[int, str]]] = {}
         """By batch, each id with the position of its event."""
 
@@ -104,8 +111,12 @@ class _History:
             self._recorded[values[0]] = self._recorded.get(values[0]) or bool(values[1])
         elif kind == EVENTS:
             source, names, events = values
-            stores = [str(event).startswith(_STORING_ACTIONS) for event in events]
-            self._batches[entry.id] = str(source), "".join(names[-1:]), entry.clock, stores
+            marks = {
+                at: "".join(event.split(" ")[4:5])
+                for at, event in enumerate(map(str, events))
+                if event.startswith(_STORING_ACTIONS)
+            }
+            self._batches[entry.id] = Batch(str(source), "".join(names[-1:]), marks)
         elif kind == IDS:
             found = ((at, id) for at, id in enumerate(values[1]) if is_id(id))
             self._ids.setdefault(values[0], []).extend(found)
@@ -113,17 +124,16 @@ class _History:
     def default_imports(self) -> dict[str, DefaultImport]:
         holders: dict[str, set[str]] = defaultdict(set)
         found = {
-            source: DefaultImport([], [], set(), source in self._recorded, [], holders)
+            source: DefaultImport([], [], source in self._recorded, [], holders)
             for source, (_, is_listed) in self._beginnings.items()
             if self._recorded.get(source, is_listed)
         }
-        for batch, (source, name, began_ms, stores) in self._batches.items():
-            if source in found and batch not in self._ids:
-                found[source].unfinished_names.add(name)
-                found[source].unfinished_ms.append(began_ms)
-            for at, id in self._ids.get(batch, ()):
-                if any(stores[at : at + 1]):
-                    holders[id].add(source)
+        for batch_id, batch in self._batches.items():
+            if batch.source in found and batch_id not in self._ids:
+                found[batch.source].unfinished.append(batch)
+            for at, id in self._ids.get(batch_id, ()):
+                if at in batch.marks:
+                    holders[id].add(batch.source)
         for id, sources in holders.items():
             for source in sources if sources <= found.keys() else ():
                 found[source].ids.append(DeltaId(bytes.fromhex(id)))

@@ -78,6 +78,7 @@ EXEMPTIONS = {
     ],
     "It keeps only a key, a digest or a mark, and shows no text.": [
         "hive/node/coordination/key_order.py",
+        "hive/node/projects/private_imports.py",
         *("hive/node/captures/capture_history.py", "hive/node/migrations/step8_capture_marks.py"),
     ],
     "It reads forgets, read logs or hive's own messages, and no memory's text.": [

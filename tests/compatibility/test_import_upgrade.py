@@ -44,7 +44,7 @@ def test_a_sync_corrects_a_header_and_links_and_keeps_what_was_changed_in_hive(s
     site.run("init")
     people = "Ida Lang,Attic", "Tom Fuchs,Cellar", "Lea Moser,Annex", "Udo Kern,Yard"
     site.write("rooms.csv", '"Who\nit is",Where', *people)
-    links = (f"{name},runs,depot,202605171030" for name in ("Ann", "Max"))
+    links = (f"{name},runs,depot,202605171030" for name in ("Ann", "Max", "Eva"))
     site.write("links.csv", "subject,relation,object,valid_from", *links)
     site.run("import rooms.csv")
     site.run("kg import links.csv")
@@ -53,6 +53,8 @@ def test_a_sync_corrects_a_header_and_links_and_keeps_what_was_changed_in_hive(s
     site.run(f"forget {site.id_of('Lea')}")
     (of_ann,) = site.run("kg query Ann")["links"]
     site.run(f"kg invalidate {of_ann['id']}")
+    (of_eva,) = site.run("kg query Eva")["links"]
+    site.run(f"dispute {of_eva['id']} --because 'She only visits'")
 
     site.install()
     site.run("import rooms.csv --sync")
@@ -60,7 +62,9 @@ def test_a_sync_corrects_a_header_and_links_and_keeps_what_was_changed_in_hive(s
     assert site.texts() == ["Tom has left", *rows]
     assert [site.run("kg import links.csv --sync")["written"] for _ in range(2)] == [1, 0]
     links = site.run("kg query depot --direction in")["links"]
-    assert [(x["subject"], x["valid_from"][:16]) for x in links] == [("Max", "2026-05-17T10:30")]
+    eva, corrected = sorted(links, key=lambda link: link["subject"])
+    assert (corrected["subject"], corrected["valid_from"][:16]) == ("Max", "2026-05-17T10:30")
+    assert (eva["id"], eva["disputed_by"][0]["reason"]) == (of_eva["id"], "She only visits")
 
 
 def test_a_sync_gives_each_of_two_sources_its_own_memory(site):

@@ -119,22 +119,52 @@ def test_sharing_a_file_shares_only_that_file_and_nothing_that_was_deleted_from_
     assert [version["text"] for version in versions] == ["Max earns enough"]
 
 
-@pytest.mark.parametrize("source", ["", "payroll"])
-def test_an_interrupted_import_stays_private(project, monkeypatch, source):
-    write("salaries.csv", f"id,text,source\n1,Dora earns 61000,{source}\n2,Max earns 1,{source}\n")
+def interrupt(project, monkeypatch, *words):
+    """Stops an import after its first write, with a history whose clock is an hour off."""
+
+    def begin(history, *arguments, begin=History.begin):
+        history._clock += 3_600_000
+        return begin(history, *arguments)
 
     def finish(*_):
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
+        patch.setattr(History, "begin", begin)
         patch.setattr(History, "finish", finish)
-        CliRunner().invoke(main, ["import", "salaries.csv", "--home", str(project.space.home)])
-    assert len(list(project.space.client.memories(prefix=project.private))) == 2
+        CliRunner().invoke(main, [*words, "--home", str(project.space.home)])
+
+
+@pytest.mark.parametrize(
+    ("columns", "source"), [("text", ""), ("text", "payroll"), ("pay", "payroll")]
+)
+def test_an_interrupted_import_stays_private(project, monkeypatch, columns, source):
+    rows = f'1,"Dore\u0301  earns\r\n61000 ",{source}\n2,Max earns 1,{source}\n'
+    write("salaries.csv", f"id,{columns},source\n{rows}")
+    interrupt(project, monkeypatch, "import", "salaries.csv")
+    client = project.space.client
+    stored = list(client.memories(prefix=project.private))
+    assert len(stored) == 2
+    client.update(stored[0]["id"], text="Somebody earns 2")
     write("release.md", "Release on Fridays.")
     project.type("import", "release.md", "-n", project.private)
-    project.space.client.remember("Use tabs.", namespace=project.private)
+    client.remember("Use tabs.", namespace=project.private, source="the style guide")
     assert (source or "salaries.csv") in project.share()
     assert project.shared_texts() == ["Release on Fridays.", "Use tabs."]
+
+
+def test_a_dispute_from_an_interrupted_import_stays_private(project, monkeypatch):
+    client = project.space.client
+    id = client.remember("Dora has joined.", namespace=project.private)["id"]
+    write("doubts.csv", f"subject,relation,object\nthe payroll,contradicts,{id}\n")
+    interrupt(project, monkeypatch, "kg", "import", "doubts.csv")
+    assert client.get(id)["disputed_by"]
+    other = client.remember("Use tabs.", namespace=project.private)["id"]
+    client.dispute(other, "we use spaces")
+    project.share()
+    assert project.shared_texts() == ["Dora has joined.", "Use tabs."]
+    links = client.call("import_links", namespace=project.shared)["links"]
+    assert [link["subject"] for link in links] == ["we use spaces"]
 
 
 def test_the_preview_of_an_invite_names_the_offered_namespace_in_its_hint(project):

@@ -20,6 +20,7 @@ from hive.api.calls.schema import Range
 from hive.api.memories.import_lookups import VersionIds, parse_ids
 from hive.errors import ConfigError, NotPermitted
 from hive.graph.life_cycle.lives import LifeReader
+from hive.graph.marks import MarkKind
 from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Kind
 from hive.memory.deltas.log import Held, State
@@ -116,6 +117,7 @@ class StoredLink(TypedDict):
     is_from_batch: bool
     sequence: Annotated[int, "Its position in its agent's log."]
     is_from_source: Annotated[bool, "It was written with this `import_source`."]
+    has_stances: Annotated[bool, "A dispute or confirmation that the caller may read names it."]
 
 
 class StoredLinks(TypedDict):
@@ -421,7 +423,10 @@ async def import_links(
                 valid_from, valid_until, observed_by,
                 (SELECT author_name FROM origins WHERE number = origin), ends_at,
                 (SELECT lower(hex(min(i.id))) FROM invalidations i
-                    WHERE i.target = l.id AND i.org = l.org AND i.space = l.space)
+                    WHERE i.target = l.id AND i.org = l.org AND i.space = l.space),
+                (SELECT json_group_array(lower(hex(m.id))) FROM marks m
+                    WHERE m.target = lower(hex(l.id))
+                    AND m.kind IN ({MarkKind.DISPUTE:d}, {MarkKind.CONFIRMATION:d}))
             FROM links l WHERE {column} IN (SELECT value FROM json_each(:wanted)) AND {is_later}
                 AND lane IN (SELECT value FROM json_each(:lanes))
                 AND (:author IS NULL
@@ -457,8 +462,11 @@ def _stored_link(call: Call, columns: Sequence[Any], source: str) -> StoredLink 
         return None
     is_tagged = body.salt == tagged_salt(body.salt, source)
     signed = stored(tuple(columns[1:7]), TextSource.of(held.delta))  # `subject` to `observed_by`
-    fields = (columns[0], *signed, *columns[7:])
-    values = (*fields, _is_from_batch(call, held), held.delta.header.sequence, is_tagged)
+    fields = (columns[0], *signed, *columns[7:-1])
+    stances = filter(None, map(call.node.store.delta, parse_ids(json.loads(columns[-1]))))
+    has_stances = any(call.may_read(stance.delta.header.namespace) for stance in stances)
+    sequence = held.delta.header.sequence
+    values = (*fields, _is_from_batch(call, held), sequence, is_tagged, has_stances)
     return cast("StoredLink", dict(zip(StoredLink.__annotations__, values, strict=True)))
 
 

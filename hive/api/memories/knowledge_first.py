@@ -6,12 +6,12 @@ than the current memory does. Messages still precede memories on other subjects.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
 import trio
 
+from hive.api.memories.ranked_pages import joined
 from hive.api.memories.selection import Rank, Remote
 from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.queries.ranking import cut
@@ -34,16 +34,8 @@ async def knowledge_first(rank: Rank, asked: Recall) -> tuple[Recalled, Remote |
     if not (messages := [hit.place for hit in answer.hits if _is_message(hit)]):
         return answer, remote
     leading = [hit for hit in answer.hits if hit.place < min(messages)]
-    hits = _joined(_joined(leading, await _on_subject(rank, asked)), answer.hits)
+    hits = joined(joined(leading, await _on_subject(rank, asked)), answer.hits)
     return replace(answer, hits=cut(hits, 0, asked.count)), remote
-
-
-def _joined(first: Sequence[Hit], later: Sequence[Hit]) -> list[Hit]:
-    """The first hits, and then those later ones that state something else."""
-    ids = {held.delta.id for hit in first for held in (hit.held, *hit.copies)}
-    start = max((hit.place + 1 for hit in first), default=0)
-    new = (x for x in later if ids.isdisjoint(held.delta.id for held in (x.held, *x.copies)))
-    return [*first, *(replace(hit, place=start + hit.place) for hit in new)]
 
 
 async def _on_subject(rank: Rank, asked: Recall) -> list[Hit]:

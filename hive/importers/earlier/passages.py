@@ -22,7 +22,8 @@ from typing import Final, NamedTuple
 from hive.importers.digests import mark_of
 from hive.importers.earlier.marks import Marks
 from hive.importers.model import HEADING_SEPARATOR, Document, Item
-from hive.importers.passages import canonical, possible_passages, split_headings
+from hive.importers.passages import possible_passages, split_headings
+from hive.store.import_digests import canonical
 
 GUESS_COUNT_MAX: Final = 250_000
 

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections import Counter
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import pairwise, starmap
+from statistics import median, mode
 from typing import Final
 
 from hive.errors import ConfigError
@@ -23,6 +23,8 @@ from hive.importers.formats.headers import Row
 from hive.importers.formats.numbers import readings
 from hive.importers.values import is_missing
 
+YEAR_DISTANCE_MAX: Final = 100
+"""From the median of a column of years, for a year that belongs to it."""
 _VALUE: Final = re.compile(r"[-+$€£]?\d[\d\W]*(?:T[\d\W]+Z?|[^\W\d]{1,2})?")
 """A number, an amount, a date or a time."""
 _DIGITS: Final = re.compile(r"^[-+]?|[\d.,]+")
@@ -43,23 +45,38 @@ def doubt_about(header: Row, below: Sequence[Row]) -> ConfigError | None:
 
 
 def _has_types_of(row: Row, below: Sequence[Row]) -> bool:
-    """Whether it has values where the rows below have them, and text where they have text."""
-    types = [
-        (_type_of(name), Counter(map(_type_of, known)).most_common(1)[0][0])
+    """Whether it has values where the rows below have them, and text where they have text.
+
+    Years often name columns. So if the row has no other values, any sign of a header suffices.
+    """
+    columns = [
+        (name, known)
         for name, cells in headers.columns_of(row, below)
         if not is_missing(name) and name != _UNKNOWN
         if (known := [cell for cell in cells if cell != _UNKNOWN])
     ]
-    if not any(own for own, _ in types) or any(own != usual for own, usual in types):
+    values = [(name, cells) for name, cells in columns if _type_of(name)]
+    if not values or any(_type_of(name) != mode(map(_type_of, cells)) for name, cells in columns):
         return False
-    has_names = 0 < headers.common_count(row) == sum(not own for own, _ in types)
-    return bool(row.cells[0]) and not (has_names or _counts_up(row))
+    has_names = 0 < headers.common_count(row) == len(columns) - len(values)
+    years = [(name, cells) for name, cells in values if headers.YEAR.fullmatch(name)]
+    fits = list(starmap(_is_among_years, years))
+    if years == values:
+        has_names = headers.word_score(row, below) > 0 or not all(fits)
+    is_mixed = any(fits) and years != values  # as `Ann,34,1987`, which does not count up
+    return bool(row.cells[0]) and not has_names and (is_mixed or not _counts_up(row))
+
+
+def _is_among_years(year: str, cells: Sequence[str]) -> bool:
+    """Amounts can look like years too. They rarely all do, and are rarely near the year above."""
+    numbers = [cell for cell in cells if _type_of(cell)]
+    if not all(map(headers.YEAR.fullmatch, numbers)):
+        return False
+    return abs(int(year) - median(map(int, numbers))) <= YEAR_DISTANCE_MAX
 
 
 def _type_of(cell: str) -> str:
-    """Empty for text. A year is a name above other numbers."""
-    if headers.YEAR.fullmatch(cell):
-        return "year"
+    """Empty for text."""
     return _DIGITS.sub("0", cell) if _VALUE.fullmatch(cell) else ""
 
 
@@ -71,7 +88,7 @@ def _counts_up(row: Row) -> bool:
     columns = [at for at, cell in enumerate(row.cells) if _type_of(cell)]
     cells = row.cells[columns[0] : columns[-1] + 1]
     values = [[_number_in(part) for part in _PART.findall(cell)] for cell in cells]
-    if len(cells) < 2 or len({_type_of(cell).replace("year", "0") for cell in cells}) > 1:
+    if len(cells) < 2 or len(set(map(_type_of, cells))) > 1:
         return False
     steps = {high[-1] - low[-1] for low, high in pairwise(values)}
     if steps == {-1}:

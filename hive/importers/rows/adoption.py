@@ -41,6 +41,7 @@ class StoredLink(NamedTuple):
     is_from_batch: bool
     sequence: int
     is_from_source: bool
+    has_stances: bool
 
     @classmethod
     def of(cls, link: Mapping[str, Any]) -> StoredLink:
@@ -54,6 +55,7 @@ class StoredLink(NamedTuple):
             link["is_from_batch"],
             link["sequence"],
             link["is_from_source"],
+            link["has_stances"],
         )
         return cls(link["id"], row, contents, fact, *state)
 

@@ -203,7 +203,7 @@ class Changes:
         may_update = not (self._options.keep_old or "supersede" in self._history.denied)
         for change in self.all:
             for previous in change.document.previous:
-                follow_rows(self._history, change, previous, may_update=may_update)
+                follow_rows(self._history, self.adoption, change, previous, may_update=may_update)
         shared = SharedRecords(self._history, self.sources, self.texts)
         self._plan_texts(shared, may_update=may_update)
         links = [change for change in self.all if change.source.kind.has_links]

@@ -46,9 +46,9 @@ from hive.batches import batched
 from hive.errors import StateError
 from hive.importers.model import Caller, Reading, SharedLines
 from hive.importers.rows.authority import Authority
-from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Event, Loss, Record, State, join_records, records_of
 from hive.memory.namespaces import is_namespace
+from hive.store.import_digests import digest_of
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
     BY_DEFAULT,

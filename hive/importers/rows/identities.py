@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -16,9 +15,10 @@ from hive.graph.model import Fact
 from hive.importers.formats.records import field_of
 from hive.importers.formats.tables import without_cells
 from hive.importers.model import FIELDS, Document, Edits, Item
-from hive.importers.passages import canonical, possible_passages
+from hive.importers.passages import possible_passages
 from hive.importers.rows.planning import Record, Row, erased_keys, key_part
 from hive.memory.deltas.metadata import parse_metadata
+from hive.store.import_digests import canonical, digest_of, text_mark
 
 DEFAULT_KEYS: Final = (["id"], ["key"])
 DUPLICATES_SHOWN: Final = 20
@@ -28,10 +28,6 @@ COLUMN_COUNT_MAX: Final = 64
 COUNTER_STEP_MAX: Final = 100
 """The largest average gap between running numbers, which deleted rows leave."""
 _COMPARED: Final = attrgetter(*(name for name in FIELDS if name != "source"))
-
-
-def digest_of(*values: object) -> str:
-    return hashlib.sha256(ascii(values).encode()).hexdigest()[:16]
 
 
 def link_row(fact: Fact) -> Row:
@@ -51,14 +47,6 @@ def _identity(key: Sequence[str], values: tuple[str, ...], piece: int) -> str:
 @lru_cache(maxsize=64)
 def _key_digest(*key: str) -> str:
     return digest_of(key)[:8]
-
-
-def text_mark(text: str) -> str:
-    """Of `column: value` lines, only the values count, in any order."""
-    lines = text.split("\n")
-    if len(lines) > 1 and all(": " in line for line in lines):
-        return digest_of(*sorted(canonical(line.partition(": ")[2]) for line in lines))
-    return digest_of(canonical(text))
 
 
 def text_row(item: Item, name: str, identity: str = "") -> Row:

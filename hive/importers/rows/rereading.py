@@ -1,9 +1,10 @@
 """Lets the records of a source follow their rows when its file is read in another way.
 
 For example, `--text` or a new release changes what an unchanged row is stored as. The file is then
-read in both ways, and `same_rows` pairs the results. A current memory gets a new
-version. If it was erased, has expired or was changed in hive, only the history learns the row's new
-content, so that the row stays out or keeps that change.
+read in both ways, and `same_rows` pairs the results. A current memory gets a new version. If it was
+erased, has expired or was changed in hive, only the history learns the row's new content, so that
+the row stays out or keeps that change. A disputed or confirmed link stays too: a link has no
+versions, so its replacement would lose those statements.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from dataclasses import replace
 from typing import Final
 
 from hive.importers.model import Document, Rules
+from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.change import Change
 from hive.importers.rows.history import History
 from hive.importers.rows.identities import link_row, text_rows
@@ -27,7 +29,9 @@ _ONLY_DATA: Final = re.compile(r"\S{1000,}")
 """A piece from the middle of an embedded file."""
 
 
-def follow_rows(history: History, change: Change, previous: Document, *, may_update: bool) -> None:
+def follow_rows(
+    history: History, adoption: Adoption, change: Change, previous: Document, *, may_update: bool
+) -> None:
     records: dict[str, list[Record]] = defaultdict(list)
     for record in history.records(change.source.id):
         if record.state not in (State.ENDED, State.RELEASED):
@@ -47,6 +51,9 @@ def follow_rows(history: History, change: Change, previous: Document, *, may_upd
         for content, (*_, record) in records.items()
         if record.state is not State.CURRENT or history.is_changed_in_hive(record)
     }
+    changing = [x for content in records.keys() - change.contents for x in records[content]]
+    links = adoption.links_of(changing) if has_links else {}
+    fixed = {record for record, link in links.items() if link.has_stances}
     for old, row in same_rows(previous, old_rows, change, lost):
         if row.content in taken:
             continue
@@ -58,6 +65,9 @@ def follow_rows(history: History, change: Change, previous: Document, *, may_upd
                 events.append(event if is_first else event._replace(record=""))
             elif not is_first:
                 continue
+            elif record in fixed:
+                change.document.left_out["a correction of a disputed or confirmed link"] += 1
+                events.append(_as_row(record, row))
             elif may_update and id_counts[row.identity] == 1 and _is_as_imported(history, record):
                 if record.last.identity != row.identity:  # the plan then finds an edit
                     events.append(record.last._replace(identity=row.identity))

@@ -130,7 +130,7 @@ async def plan_relocation(
             reason = why_it_stays(node, layout, current)
             if not reason and not _is_the_projects(layout, copies):
                 reason = OTHER_PROJECTS
-            if not reason and private and private.may_include(copies, _file_name(held)):
+            if not reason and private and private.includes(copies, _file_name(held)):
                 reason = IMPORTED_BY_DEFAULT
                 plan.private_files.setdefault(_file_name(current), current)
             if not reason and _file_name(held) and _is_private_elsewhere(finder, layout, copies):

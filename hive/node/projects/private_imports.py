@@ -7,49 +7,56 @@ A source that has a memory in a namespace where the project is or was shared is 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Final
+from collections.abc import Container, Iterable
 
 import trio
 
-from hive.memory.reissue import first_signed_ms
+from hive.memory.deltas.bodies import LinkBody, LinkBodyV2
+from hive.memory.deltas.delta import Delta
+from hive.node.presentation import views
 from hive.node.projects.copies import Copies, CopyFinder, Finding
 from hive.node.projects.layouts import Layout
 from hive.store.default_imports import DefaultImport, default_imports
 from hive.store.errors import fault_of
+from hive.store.import_digests import text_mark
 from hive.store.import_history import hash_name
-from hive.store.import_log import ImportLog
-
-BATCH_MS_MAX: Final = 600_000
-"""Far longer than an import retries a batch, or than the history's clock can be ahead."""
+from hive.store.import_log import ImportLog, tagged_salt
 
 
 class ImportedMemories:
-    """The memories of some sources."""
+    """The memories and links of some sources.
+
+    An interrupted batch has no ids in the history. But the history got the file's name and a digest
+    of each text before the batch's first write, and a link's salt names its source.
+    """
 
     def __init__(self, node: Finding, sources: Iterable[DefaultImport]) -> None:
         self._ids: set[bytes] = set()
         self._names: set[str] = set()
-        self._interrupted: list[DefaultImport] = []
+        self._marks: set[str] = set()
+        self._interrupted: set[str] = set()
+        self._listed_ids: Container[str] = ()
         for source in sources:
             self._ids.update(source.ids, *map(node.store.reissues_of, source.ids))
-            self._names |= source.unfinished_names
-            if source.unfinished_ms:
-                self._interrupted.append(source)
+            self._listed_ids = source.listed_ids
+            for batch in source.unfinished:
+                self._names.add(batch.name)
+                self._marks.update(batch.marks.values())
+                self._interrupted.add(batch.source)
 
     def includes(self, copies: Copies, file_name: str) -> bool:
-        return not self._ids.isdisjoint(copies.names) or hash_name(file_name) in self._names
-
-    def may_include(self, copies: Copies, file_name: str) -> bool:
-        """A row can have a source of its own. Then only its time shows an interrupted batch."""
-        if self.includes(copies, file_name):
+        if not self._ids.isdisjoint(copies.names) or hash_name(file_name) in self._names:
             return True
-        signed_ms = first_signed_ms(copies.first_header)
-        return bool(file_name) and any(
-            abs(signed_ms - began_ms) <= BATCH_MS_MAX
-            for source in self._interrupted
-            if not any(id.hex() in source.listed_ids for id in copies.names)
-            for began_ms in source.unfinished_ms
+        if not self._interrupted or any(id.hex() in self._listed_ids for id in copies.names):
+            return False
+        return any(self._is_of_unfinished_batch(held.delta) for held in copies.deltas.values())
+
+    def _is_of_unfinished_batch(self, delta: Delta) -> bool:
+        if content := views.content_in(delta):
+            return bool(content.source) and text_mark(content.text) in self._marks
+        body = views.body_of(delta)
+        return isinstance(body, LinkBody | LinkBodyV2) and any(
+            body.salt == tagged_salt(body.salt, source) for source in self._interrupted
         )
 
 

@@ -43,7 +43,7 @@ async def three(stack, folder):
     return nodes
 
 
-def test_exact_pages_show_each_hit_once(tmp_path):
+def test_pages_show_each_hit_once(tmp_path):
     parts = "pump", "valve", "boiler", "filter"
     faults = "leaks", "is loud", "was replaced in May", "needs a new seal", "drips on the pump"
     items = [
@@ -60,6 +60,9 @@ def test_exact_pages_show_each_hit_once(tmp_path):
             paged = [id for at in range(0, 40, 10) for id in ids(await recall(count=10, offset=at))]
             assert len(whole) == 40
             assert sorted(paged) == sorted(whole)
+            inexact = partial(recall, exact=False, count=12)
+            paged = [id for at in range(0, 84, 12) for id in ids(await inexact(offset=at))]
+            assert sorted(paged) == sorted(ids(await inexact(count=100)))
 
     run(main)
 

@@ -15,10 +15,10 @@ from functools import cached_property
 from typing import Final, NamedTuple
 
 from hive.importers.rows.history import History, Source
-from hive.importers.rows.identities import digest_of
 from hive.importers.rows.locating.sources import Sources
 from hive.importers.rows.planning import Action, Record, State
 from hive.importers.scope import Scope
+from hive.store.import_digests import digest_of
 from hive.store.import_history import hash_path
 
 _PIPES: Final = tuple(f"{hash_path(folder)}/" for folder in ("/dev/stdin", "/dev/fd", "/proc"))

@@ -7,7 +7,8 @@ Two facts show that a new folder continues a missing one:
 
 A folder only resembles it if it has all the old entries, or the old name and most of the files,
 perhaps edited. So does a clone with most of the old files, if the history has no origin. It may be
-a copy, or another site's handbook, so the user decides.
+a copy, or another site's handbook, so the user decides. The user also decides about a clone of a
+checkout that another machine imported, because only that machine can see whether it is gone.
 
 All the old folder's sources then move, including those whose file was edited or deleted.
 """
@@ -66,25 +67,25 @@ class MoveFinder:
     def _is_gone(self, source: Source) -> bool:
         if not source.author or any(map(self._scope.covers, (source.location, source.path))):
             return False
-        machines = self._history.machines[source.id]
-        is_elsewhere = machines and machine_of(self._scope, source) not in machines
-        if is_elsewhere and source.id in self._history.checked:  # unless it came with a backup
-            return False
         return not (self._may_exist(_parent(source.path)) or self._may_exist(source.location))
+
+    def _is_of_other_machine(self, source: Source) -> bool:
+        """Whether its folder may still exist there. After a restore, that machine is gone."""
+        machines = self._history.machines[source.id]
+        is_elsewhere = bool(machines) and machine_of(self._scope, source) not in machines
+        return is_elsewhere and source.id in self._history.checked
 
     def moves(self, is_moved: Callable[[], bool]) -> dict[str, str]:
         """The new path of each source that has moved, by its id. `is_moved` asks the user."""
         moves: dict[str, str] = {}
         tried = set()
-        finders = (self._cloned_or_renamed, True), (self._copied, False)
-        for find, is_fact in finders if self._gone else ():
-            for old, new in find():
-                paths = {} if (old, new) in tried else self._paths_after_move(old, new)
-                tried.add((old, new))
-                if paths and (is_fact or is_moved()):
-                    moves |= paths
-                    self._taken.update(paths.values())
-                    self._gone = [source for source in self._gone if source.id not in paths]
+        for old, new, is_fact in self._candidates() if self._gone else ():
+            paths = {} if (old, new) in tried else self._paths_after_move(old, new)
+            tried.add((old, new))
+            if paths and (is_fact or is_moved()):
+                moves |= paths
+                self._taken.update(paths.values())
+                self._gone = [source for source in self._gone if source.id not in paths]
         return moves
 
     def _paths_after_move(self, old: str, new: str) -> dict[str, str]:
@@ -100,19 +101,23 @@ class MoveFinder:
     def _gone_from(self, folder: str) -> list[Source]:
         return [source for source in self._gone if source.path.startswith(f"{folder}/")]
 
-    def _cloned_or_renamed(self) -> Iterator[tuple[str, str]]:
+    def _candidates(self) -> Iterator[tuple[str, str, bool]]:
+        """Each missing folder, where it may be now, and whether a fact shows that."""
         by_id = {file_id(file): path for path, file in self._new.items()}
         by_checkout = {self._scope.checkout_of(file): path for path, file in self._new.items()}
         for source in self._gone:
             id = self._history.file_ids.get(source.id)
             if id and _name(by_id.get(id, "")) == _name(source.path):
-                yield self._folders(source.path, by_id[id])
-        for source in self._gone:
+                yield *self._folders(source.path, by_id[id]), True
+        for source in sorted(self._gone, key=self._is_of_other_machine):
             checkout = self._history.placement(source.id).checkout
             if checkout and checkout in by_checkout:
                 root = source.path.removesuffix(f"/{checkout.partition('/')[2]}")
                 if root != source.path and not self._may_exist(root):
-                    yield self._folders(source.path, by_checkout[checkout])
+                    is_fact = not self._is_of_other_machine(source)
+                    yield *self._folders(source.path, by_checkout[checkout]), is_fact
+        for old, new in self._copied():
+            yield old, new, False
 
     def _folders(self, old: str, new: str) -> tuple[str, str]:
         """The highest missing folder that a file's two paths show to have moved, and where to."""

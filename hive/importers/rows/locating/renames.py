@@ -12,7 +12,7 @@ from pathlib import Path, PurePosixPath
 from typing import Final
 
 from hive.importers.rows.edits import without_dates
-from hive.importers.rows.identities import digest_of
+from hive.store.import_digests import digest_of
 
 _WORD: Final = re.compile(r"[^\W\d_]+|\d+")
 _DATE: Final = re.compile(

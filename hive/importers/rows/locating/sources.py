@@ -9,11 +9,11 @@ from functools import cached_property
 from hive.importers.hashed_paths import PathFinder, suffixes_of
 from hive.importers.model import Document, real_path, typed_path
 from hive.importers.rows.history import History, Kind, Source
-from hive.importers.rows.identities import digest_of
 from hive.importers.rows.locating.renames import file_id
 from hive.importers.rows.planning import Row, State
 from hive.importers.scope import Scope
 from hive.importers.target import Target
+from hive.store.import_digests import digest_of
 from hive.store.import_history import hash_name, hash_path
 
 

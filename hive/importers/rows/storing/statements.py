@@ -12,10 +12,10 @@ from hive.importers.digests import entity_mark, link_mark
 from hive.importers.links import BATCH_COUNT, link_argument
 from hive.importers.model import Caller, Document
 from hive.importers.rows.history import History, Kind, Source
-from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Action, Event, Reason, State
 from hive.importers.rows.withholding.lookups import ErasedLookups, entry_of
 from hive.importers.target import Target
+from hive.store.import_digests import digest_of
 
 T = TypeVar("T")
 

@@ -22,10 +22,11 @@ from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from hive.importers.formats.records import field_of
-from hive.importers.passages import canonical, nearest_heading
-from hive.importers.rows.identities import DEFAULT_KEYS, column_name, digest_of, id_digests
+from hive.importers.passages import nearest_heading
+from hive.importers.rows.identities import DEFAULT_KEYS, column_name, id_digests
 from hive.importers.rows.planning import NO_MARK, Action, Event, Record, Row, State, key_part
 from hive.importers.rows.withholding.spellings import later_forms
+from hive.store.import_digests import canonical, digest_of
 
 CELLS: Final = "c"
 PARAGRAPH: Final = "p"

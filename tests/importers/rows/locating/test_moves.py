@@ -226,7 +226,7 @@ def test_two_existing_folders_share_no_memory(space):
 
 
 @pytest.mark.parametrize("is_restored", [True, False])
-def test_a_clone_continues_the_checkout_of_another_machine_only_after_a_restore(
+def test_a_clone_continues_the_checkout_of_another_machine_unasked_only_after_a_restore(
     tmp_path, monkeypatch, is_restored
 ):
     monkeypatch.chdir(tmp_path)
@@ -243,7 +243,35 @@ def test_a_clone_continues_the_checkout_of_another_machine_only_after_a_restore(
     write("two/docs/gate.md", "The gate closes at ten.")
     system, _, *rest = os.uname()
     monkeypatch.setattr(os, "uname", lambda: os.uname_result((system, "new-laptop", *rest)))
-    assert laptop.ask("import", "two")["updated"] == is_restored
+    if not is_restored:
+        assert "--not-moved" in laptop.type("import", "two", "--yes").stderr
+    assert laptop.ask("import", "two", *["--moved"] * (not is_restored))["updated"] == 1
+
+
+@pytest.mark.parametrize(("answer", "count"), [("--moved", 2), ("--not-moved", 4)])
+def test_a_copy_of_another_machines_folder_needs_an_answer(space, monkeypatch, answer, count):
+    os.mkdir("old")
+    write("old/notes/gate.md", "The gate closes at nine.\n\nVisitors sign in at the desk.\n")
+    space.load("old/notes")
+    copy_and_delete("old", "new")
+    system, _, *rest = os.uname()
+    monkeypatch.setattr(os, "uname", lambda: os.uname_result((system, "new-laptop", *rest)))
+    said = space.fail("import", "new/notes", "--yes")
+    assert "`--moved`" in said
+    assert "`--not-moved`" in said
+    assert len(space.texts()) == 2
+    space.load("new/notes", None, answer)
+    assert len(space.texts()) == count
+    assert space.load("new/notes", None, "--sync")["known"] == 2
+
+
+def test_a_renamed_folder_continues_although_the_machine_has_a_new_name(space, monkeypatch):
+    write("old/gate.md", "The gate closes at nine.")
+    space.load("old")
+    os.rename("old", "new")
+    system, _, *rest = os.uname()
+    monkeypatch.setattr(os, "uname", lambda: os.uname_result((system, "new-laptop", *rest)))
+    assert space.load("new")["known"] == 1
 
 
 @pytest.mark.parametrize(("answer", "is_kept"), [("--moved", False), ("--not-moved", True)])

@@ -5,8 +5,8 @@ from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from hive.importers.rows.identities import digest_of
 from hive.importers.rows.withholding import sketches
+from hive.store.import_digests import digest_of
 
 pytestmark = pytest.mark.integration
 GUESTS = "- Ann Weller: peanuts\n- Bob Tanaka: shellfish"
