@@ -26,6 +26,7 @@ from typing import Final
 from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.erasure.terms import UNSPACED, Translation
+from hive.memory.erasure.unicode_version import without_newer
 
 LONG_WORD_COUNT: Final = 6
 INDEXED_WORD_COUNT: Final = 3
@@ -159,14 +160,23 @@ def source_name(content: Content) -> str:
 class Passages:
     """The passages of one version or entry."""
 
-    def __init__(self, content: Content, *, counts_number: bool = False) -> None:
-        """With `counts_number`, a running number is an ordinary cell."""
+    def __init__(
+        self, content: Content, *, counts_number: bool = False, reads_newer: bool = False
+    ) -> None:
+        """With `counts_number`, a running number is an ordinary cell. With `reads_newer`, the
+        interpreter's Unicode tables decide about the characters of `unicode_version`."""
         self.content = content
+        self._reads_newer = reads_newer
+        self._has_newer = False
+        self._text = self._plain(content.text)
+        self._title_text = self._plain(content.title)
         metadata = dict(parse_metadata(content.metadata)) if content.metadata else {}
         counter = metadata.pop(KEY_COLUMN, None)
         has_counter = isinstance(counter, str) and not counts_number
         self._id_names = (*_ID_NAMES, str(counter).lower()) if has_counter else _ID_NAMES
-        self._values = {name: "\n\n".join(_flattened(value)) for name, value in metadata.items()}
+        self._values = {
+            name: self._plain("\n\n".join(_flattened(value))) for name, value in metadata.items()
+        }
         self.headings, body = self._split_headings()
         self._is_row = False
         if "|" in body:
@@ -176,17 +186,22 @@ class Passages:
         self.own = _all_words(self._sentences)
         """Those of its text, without the id and the headings."""
 
+    def _plain(self, text: str) -> str:
+        plain = text if self._reads_newer else without_newer(text)
+        self._has_newer |= plain != text
+        return plain
+
     def _split_headings(self) -> tuple[str, str]:
         """The first line of a message or of a row's text looks like a heading, but is longer."""
         content = self.content
-        found = _HEADINGS.match(content.text) if content.source else None
+        found = _HEADINGS.match(self._text) if content.source else None
         if not found:
-            return "", content.text
+            return "", self._text
         headings = _words(_fold(found[1]))
         is_record = "id" in self._values or _RECORD_SOURCE.search(content.source)
         if is_record and _word_count(headings) >= LONG_WORD_COUNT:
-            return "", content.text
-        return headings, content.text[found.end() :]
+            return "", self._text
+        return headings, self._text[found.end() :]
 
     def _without_names(self, body: str, metadata: Mapping[str, object]) -> str:
         """Replaces each `name: value` line that repeats the metadata by its value."""
@@ -232,7 +247,7 @@ class Passages:
 
     @cached_property
     def _title(self) -> frozenset[str]:
-        return _all_words(_sentences(self.content.title)) if self.content.title else frozenset()
+        return _all_words(_sentences(self._title_text)) if self._title_text else frozenset()
 
     @cached_property
     def _by_lines(self) -> frozenset[str]:
@@ -273,8 +288,8 @@ class Passages:
     @cached_property
     def marks(self) -> frozenset[str]:
         """All that may be in the `clues` of another version."""
-        text = self.content.text
-        sentences = [*self._sentences, *self._in_metadata, *_sentences(self.content.title)]
+        text = self._text
+        sentences = [*self._sentences, *self._in_metadata, *_sentences(self._title_text)]
         if self.headings:
             sentences += _sentences(text.partition("\n")[0].replace(" > ", "|"))
         if "\n" in text and not self._is_row:  # a wrapped line can start like a list item
@@ -287,7 +302,9 @@ class Passages:
             passages, self.whole_marks, self._record_marks()
         )
         if self._id_names != _ID_NAMES:  # the erased version may have had the number as a cell
-            marks |= Passages(self.content, counts_number=True).marks
+            marks |= Passages(self.content, counts_number=True, reads_newer=self._reads_newer).marks
+        if self._has_newer:  # an earlier release made its clues with the interpreter's tables
+            marks |= Passages(self.content, reads_newer=True).marks
         return marks
 
     def index_terms(self) -> set[str]:

@@ -21,6 +21,7 @@ from typing import Final
 from hive.errors import ConfigError, MalformedFrame
 from hive.memory.deltas.bodies import Body, fields_of
 from hive.memory.deltas.delta import BODY_BYTES_MAX
+from hive.memory.erasure.unicode_version import has_newer, split_at_newer
 from hive.memory.scopes import RESERVED_IDS, id_of, segment_of
 from hive.wire.codec import decode_typed
 
@@ -82,13 +83,26 @@ def word_runs(text: str, word_counts: Collection[int]) -> Iterator[str]:
 
     An email address is also one word, so "jo.ann@example.org" does not have "ann@example.org".
     """
-    for folded in map(_fold, _readings(text)):
+    for folded in _foldings(text):
         words = _words(folded)
         for count in word_counts:
             yield from (" ".join(words[at : at + count]) for at in range(len(words) - count + 1))
         if "@" in folded:
             for reading in dict.fromkeys((folded, re.sub(_ATTACHED, " ", folded))):
                 yield from (address.strip("_.+-") for address in _ADDRESS.findall(reading))
+
+
+def _foldings(text: str) -> Iterator[str]:
+    for reading in _readings(text):
+        yield _fold(reading)
+        if has_newer(reading):  # the first is for terms that an earlier release has recorded
+            yield _fold_alike(reading)
+
+
+def _fold_alike(text: str) -> str:
+    """`_fold` with the same words on every Python: each newer character is a word of its own."""
+    parts = split_at_newer(text)
+    return " ".join(part if at % 2 else _fold(part) for at, part in enumerate(parts))
 
 
 def _fold(text: str) -> str:
@@ -155,7 +169,8 @@ class Term:
         self.text = text.strip()
         self.folded = " ".join(words)
         """Equal for two spellings that match the same texts."""
-        self.words = [self.folded] if _ADDRESS.fullmatch(self.folded) else _words(self.folded)
+        alike = " ".join(_fold_alike(text).split())
+        self.words = [alike] if _ADDRESS.fullmatch(alike) else _words(alike)
         self._segment = segment_of(self.text.encode("utf-8", "replace").decode())
         self._pattern = re.compile(_BETWEEN_WORDS.join(map(re.escape, words)))
 
