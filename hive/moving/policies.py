@@ -88,6 +88,11 @@ class MovedPolicies:
             is_own = is_moving or access.holders.is_sole_owner(self._old.own.org, name)
             is_owned = any_covers_namespace(survey["owned"], name)
             if is_own and is_owned and not access.policies.is_retired(name):
+                if access.policies.is_unreadable(name):
+                    raise StateError(
+                        f"this node cannot read the policy of {name}, so it cannot move it",
+                        hint="see `hive doctor`",
+                    )
                 in_force = access.policies.of(name).in_force[-1].policies
                 yield from (policy for policy in in_force if policy.namespace == name)
 

@@ -86,6 +86,7 @@ class LaterCatchUp:
         """0 until the node has opened its ports."""
         self._failure_count = 0
         self._is_disk_failing = False
+        self._has_own_fault = False
         self._is_trying_disk = False
         self._has_lost_commits = False
         self._renewed_us = 0
@@ -107,6 +108,10 @@ class LaterCatchUp:
 
     def partner_state(self) -> State:
         return self._state(self._partners)
+
+    def receives_writes(self) -> bool:
+        """Whether any node's writes can arrive, although a source is `CUT_OFF`."""
+        return not self._has_own_fault and bool(self._live_links())
 
     def is_recovering_from_disk(self) -> bool:
         """Whether a failing disk let this node's record expire, and the node is not back yet."""
@@ -161,7 +166,8 @@ class LaterCatchUp:
             self._renewed_us = clocks.read().monotonic_us
         is_disk_hung = node.driver.is_commit_late
         self._has_lost_commits |= is_disk_hung
-        if self._is_disk_failing or is_disk_hung or not is_valid or was_suspended:
+        self._has_own_fault = self._is_disk_failing or is_disk_hung or not is_valid or was_suspended
+        if self._has_own_fault:
             self._cut_off(self._own, self._partners)
             return
         if self._own.state is not State.CURRENT and self._has_own_contact():

@@ -176,10 +176,12 @@ class Listener:
                 carrier.close()
 
     async def leave(self) -> None:
-        """Saves peer addresses, transfers governance leadership and announces the shutdown."""
+        """Saves addresses and confirmations, transfers leadership and announces the shutdown."""
         node = self._node
         if not node.is_copy and node.store.is_in_place():
             self._save_addresses()
+            if writes := node.writes.save_confirmations():
+                node.store.submit(writes, lambda error: None)  # else the holders are asked again
         if node.network.contacts():
             with trio.move_on_after(GOODBYE_S):
                 if node.governance.is_leader:

@@ -156,6 +156,8 @@ class Action(Part):
 
     A policy goes pending, prepared, active; a write goes pending, approved, done. Either can
     instead end rejected, withdrawn, expired or stale (an overlapping policy changed first).
+
+    A pending action has no quorums if this node cannot read who must approve it.
     """
 
     id: ActionId
@@ -183,5 +185,5 @@ class Action(Part):
         return any(each.org == org for each in (self.proposal.proposer, *parties))
 
     def may_vote(self, party: Party | None) -> bool:
-        """Whether a party is among the approvers."""
-        return any(party in quorum.parties for quorum in self.quorums)
+        """Whether a party is among the approvers, or this node cannot tell."""
+        return not self.quorums or any(party in quorum.parties for quorum in self.quorums)

@@ -53,11 +53,11 @@ class _PackedSnapshot(Record):
 
 
 def policy_of(proposal: Proposal) -> Policy:
-    """The proposed policy, with its organisations resolved."""
-    from hive.policy.document import parse  # a node without policies never loads the parser
+    """The proposed policy, with its organisations resolved. It may be `unreadable`."""
+    from hive.policy import stored  # a node without policies never loads the parser
 
     ids = {each.party.org_name: each.party.org for each in proposal.orgs}
-    return replace(parse(proposal.source), org_ids=ids)
+    return stored.read(proposal.namespace, proposal.source, ids)
 
 
 class Approvals:
@@ -111,6 +111,8 @@ class Approvals:
         prefixes = [name, *(each for each in self.table.prefixes if overlaps(each, name))]
         self._require_satisfiable(policy_of(proposal), prefixes, owner_count)
         current = [policy for each in prefixes for policy in self.table.of(each).active.policies]
+        if not all(each.has_known_quorum for each in current):
+            return []
         approvers = (_quorum(each) for each in current if each.approval)
         return [self._owners(proposal, current), *approvers]
 
@@ -231,7 +233,30 @@ class Approvals:
     def vote(self, vote: Vote, at_ms: int, generation: int) -> None:
         """Counts a vote. An action is rejected once a threshold can no longer be reached."""
         action = self.check_vote(vote, at_ms)
-        self._decide(replace(action, votes=(*action.votes, vote)), at_ms, generation)
+        action = replace(action, votes=(*action.votes, vote))
+        if action.quorums:
+            self._decide(action, at_ms, generation)
+        else:
+            self.actions[action.id] = replace(action, changed_at_ms=at_ms)
+
+    def adopt(self, id: bytes, at_ms: int, generation: int) -> None:
+        """Prepares a policy whose votes this node cannot count. Other actions stay as they are.
+
+        Call it when the log confirms or activates the policy. The voters allow that only after
+        enough approvals.
+        """
+        if action := next((each for each in self._uncounted() if each.id == id), None):
+            self._prepare(action, at_ms, generation)
+
+    def adopt_epoch(self, epoch: int, at_ms: int, generation: int) -> None:
+        """`adopt` for a confirmation that names only the epoch. The last vote has prepared it."""
+        uncounted = self._uncounted()
+        if uncounted and epoch == self._next_epoch(generation):
+            last_voted = max(reversed(uncounted), key=lambda each: each.changed_at_ms)
+            self._prepare(last_voted, at_ms, generation)
+
+    def _uncounted(self) -> list[Action]:
+        return [each for each in self.in_state("pending") if each.votes and not each.quorums]
 
     def release(self, id: bytes, org: bytes, at_ms: int, generation: int) -> None:
         """Removes a departed organisation's approvers and votes, and decides without them.
@@ -242,6 +267,8 @@ class Approvals:
         action = self.require(id, "pending", at_ms)
         if action.proposal.proposer.org == org:
             self.move(action, "withdrawn", at_ms)
+            return
+        if not action.quorums:
             return
         left = [(q, tuple(each for each in q.parties if each.org != org)) for q in action.quorums]
         if action.proposal.writes and not all(parties for _, parties in left):
@@ -271,8 +298,10 @@ class Approvals:
         for other in self.in_state("pending"):
             if overlaps(other.proposal.namespace, action.proposal.namespace):
                 self.move(other, "stale", at_ms)
-        epoch = max(self.table.newest_epoch, (generation - 1) * EPOCHS_PER_GENERATION) + 1
-        self.move(replace(action, epoch=epoch), "prepared", at_ms)
+        self.move(replace(action, epoch=self._next_epoch(generation)), "prepared", at_ms)
+
+    def _next_epoch(self, generation: int) -> int:
+        return max(self.table.newest_epoch, (generation - 1) * EPOCHS_PER_GENERATION) + 1
 
     def _approve_write(self, action: Action, at_ms: int) -> None:
         proposal, org = action.proposal, action.proposal.proposer.org

@@ -207,6 +207,15 @@ def _compile(text: str) -> cedarpy.PolicySet:
     return cedarpy.PolicySet.from_str("\n".join(texts))
 
 
+def compile_error(text: str) -> str:
+    """Why the installed engine cannot use these rules; "" if it can."""
+    try:
+        _compile(text)
+    except (ValueError, PolicyError) as error:
+        return f"the rules cannot be compiled: {error}"
+    return ""
+
+
 def denial(text: str, request: Request) -> str:
     """Why the rules deny a request; "" if they allow it."""
     import cedarpy

@@ -48,7 +48,7 @@ def decide(effective: EffectivePolicy, request: Request) -> Decision:
         if is_change and policy.custody and request.custody not in policy.custody:
             allowed = " or ".join(policy.custody)
             return Decision(DENY, f"{name}: key custody must be {allowed}, not {request.custody!r}")
-        has_rules = policy.rules and request.action != HOLD
+        has_rules = policy.rules and request.action != HOLD and not policy.unreadable
         if has_rules and (reason := cedar.denial(policy.rules, request)):
             return Decision(DENY, f"{name}: {reason}")
         if (approval := policy.approval) and request.action in approval.actions:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 import unicodedata
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from difflib import get_close_matches
 from functools import lru_cache
 from typing import Any, Final, TypeAlias
@@ -318,6 +318,13 @@ def parse(source: str) -> Policy:
     if CLIENT_CUSTODY in (*found.get("custody", ()), *(each.request.custody for each in tests)):
         protocols.append(RECOVERY)
     return Policy(**found, tests=tests, source=source, protocol=max(protocols))
+
+
+def parse_only(source: str, keys: Collection[str]) -> dict[str, Any]:
+    """Some settings of a file whose other settings may be invalid; raises `PolicyError`."""
+    _require_plain(source)
+    wanted = {key: raw for key, raw in _toml(source).items() if key in keys}
+    return Value(wanted, "policy", 1, source).table(SETTINGS)
 
 
 def run_tests(policy: Policy) -> list[tuple[Expectation, Decision]]:

@@ -3,7 +3,7 @@
 To add a setting, add a field to `Policy` and its reader to `document.SETTINGS`. The log stores the
 file's text, so no format changes, and `show` and `diff` pick the field up. Read it with
 `EffectivePolicy.values`, or add a property that says how it is inherited.
-List it in `NEWER_SETTINGS` too, because a node skips a policy that it cannot parse.
+List it in `NEWER_SETTINGS` too, because an older node cannot parse the policy.
 """
 
 from __future__ import annotations
@@ -67,6 +67,15 @@ NEWER_SETTINGS: Final = {
     "retired": RECOVERY,
 }
 """The wire protocol that introduced each setting, if policies are older."""
+_NO_SETTINGS: Final = (
+    "namespace",
+    "tests",
+    "source",
+    "protocol",
+    "org_ids",
+    "is_parsed",
+    "has_known_quorum",
+)
 
 
 def line_of(source: str, key: str, start: int = 1) -> int:
@@ -151,6 +160,12 @@ class Policy:
     """The oldest wire protocol whose nodes understand the file."""
     org_ids: Mapping[str, Inception] = field(default_factory=dict)
     """The identity behind each of `named_orgs`, fixed when the policy was proposed."""
+    unreadable: str = ""
+    """Why this node cannot enforce a policy that the voters accepted. See `hive.policy.stored`."""
+    is_parsed: bool = True
+    """False if the settings of an unreadable policy are assumed."""
+    has_known_quorum: bool = True
+    """False if this node could read neither `approval` nor `owner_threshold`."""
 
     @property
     def named_orgs(self) -> tuple[str, ...]:
@@ -172,8 +187,9 @@ class Policy:
 
     def settings(self) -> dict[str, Any]:
         """The settings that the file gives, as JSON values."""
-        hidden = ("namespace", "tests", "source", "protocol", "org_ids")
-        given = {k: value for k, value in asdict(self).items() if value and k not in hidden}
+        if not self.is_parsed:
+            return {"unreadable": self.unreadable}
+        given = {k: value for k, value in asdict(self).items() if value and k not in _NO_SETTINGS}
         if self.refuse_credentials is False:
             given["refuse_credentials"] = False
         return dict(json.loads(json.dumps(given)))

@@ -97,6 +97,7 @@ class NamespacePolicy:
         self.epochs = self._history[-2:] if is_changing else self._history[-1:]
         """The active epoch, followed by the prepared one during a change."""
         self._effective: dict[int, EffectivePolicy] = {}
+        self._has_unparsed = not all(each.policy.is_parsed for each in versions)
 
     def __bool__(self) -> bool:
         return bool(self.versions)
@@ -117,6 +118,17 @@ class NamespacePolicy:
     def in_force(self) -> tuple[EffectivePolicy, ...]:
         """The active and the prepared policy. A request must satisfy each."""
         return tuple(map(self.at, self.epochs))
+
+    @cached_property
+    def unreadable(self) -> tuple[Policy, ...]:
+        """The policies in force that this node cannot read."""
+        return tuple(p for each in self.in_force for p in each.policies if p.unreadable)
+
+    def is_unparsed(self, epochs: tuple[int, ...]) -> bool:
+        """Whether this node lacks the settings of a policy of these epochs."""
+        return self._has_unparsed and any(
+            not policy.is_parsed for epoch in epochs for policy in self.at(epoch).policies
+        )
 
     @cached_property
     def regions(self) -> tuple[str, ...]:
@@ -169,9 +181,11 @@ class NamespacePolicy:
         return found, tuple(ended)
 
     def was_audited(self, epochs: tuple[int, ...]) -> bool:
-        """Whether these epochs were in force, and a policy had required a read log by then."""
+        """Whether these epochs were in force, and a policy may have required a read log."""
         return self.had(epochs) and any(
-            each.policy.audit_reads for each in self.versions if each.epoch <= epochs[-1]
+            each.policy.audit_reads or not each.policy.is_parsed
+            for each in self.versions
+            if each.epoch <= epochs[-1]
         )
 
     def signed_regions(self, epochs: tuple[int, ...]) -> tuple[str, ...] | None:
@@ -215,6 +229,7 @@ class PolicyTable:
     __slots__ = (
         "_by_namespace",
         "_by_prefix",
+        "_has_unreadable",
         "_is_review_interrupted",
         "_removed",
         "_reviewed_reset",
@@ -277,6 +292,7 @@ class PolicyTable:
         for version in self.versions:
             self._removed.pop(version.epoch, None)
         self.prefixes = tuple(sorted({each.policy.namespace for each in self.versions}))
+        self._has_unreadable = any(each.policy.unreadable for each in self.versions)
         self._by_prefix: dict[str, NamespacePolicy] = {}
         self._by_namespace: dict[str, NamespacePolicy] = {}
         self.audited = tuple(
@@ -305,6 +321,19 @@ class PolicyTable:
         """Whether a namespace is at or below a retired prefix."""
         retired = self.retired
         return bool(retired) and any(each in retired for each in prefixes_of(namespace))
+
+    def is_unreadable(self, namespace: str) -> bool:
+        """Whether this node cannot read a policy in force, in either branch of a forked log."""
+        if self._has_unreadable and self.of(namespace).unreadable:
+            return True
+        return self.other_branch is not None and self.other_branch.is_unreadable(namespace)
+
+    def unreadable(self) -> list[Policy]:
+        """The policies that make `is_unreadable` true anywhere; one for each prefix."""
+        prefixes = self.prefixes if self._has_unreadable else ()
+        found = [policy for prefix in prefixes for policy in self.of(prefix).unreadable]
+        found += self.other_branch.unreadable() if self.other_branch else ()
+        return list({policy.namespace: policy for policy in found}.values())
 
     @property
     def newest_epoch(self) -> int:

@@ -161,6 +161,14 @@ POLICY_UNKNOWN = _reason(
     "The write relies on a policy or approval that this node has not seen yet.",
     "It is deferred until the log has it. If this persists, see `hive governance status`.",
 )
+POLICY_UNREADABLE = _reason(
+    "policy_unreadable",
+    5,
+    Fault.NOBODY,
+    "This node cannot read a policy in force, so it serves, sends and writes nothing under it.",
+    "Use another node until this one runs the same versions of hive and its libraries as the "
+    "voters. Or replace the policy: `hive policy propose FILE --approve`.",
+)
 OUTSIDE_POLICY_REGIONS = _reason(
     "outside_policy_regions",
     5,

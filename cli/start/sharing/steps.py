@@ -167,7 +167,8 @@ def _claims_line(namespace: str) -> str:
         "Claims do not move with the project, and new ones are refused unless the shared namespace "
         f'is coordinated. To have them again, write the lines `namespace = "{namespace}"` and '
         "`coordinated = true` to a file, and run `hive policy propose FILE --approve` once the "
-        "others have joined. Each of them then runs `hive policy approve ID`."
+        "others have joined. Each of them then runs `hive policy approve ID`. All writes to the "
+        "project then stop while the voters are off, so prefer a namespace that has only claims."
     )
 
 

@@ -420,13 +420,17 @@ class Call:
     def has_read_right(self, namespace: str) -> bool:
         """`may_read`, whatever the request's scope and project."""
         if self.sees_everything:
-            return True
+            return self._operator_may_read(namespace)
         if self.caller.task and not self.caller.task.may_read(namespace):
             return False
         is_allowed = self.node.access.may_recall(self.agent_chain, namespace, self.now_ms)
         if is_allowed := is_allowed and self._is_within_window(namespace):
             self.granted.add(namespace)
         return is_allowed
+
+    def _operator_may_read(self, namespace: str) -> bool:
+        """No rule binds the operator. But an unreadable policy may require a read log."""
+        return not self.node.access.policies.is_unreadable(namespace)
 
     def no_longer_granted(self) -> set[str]:
         """Those of `granted` that the caller may not read as of the last `authorise`."""
@@ -452,7 +456,8 @@ class Call:
                 return self.node.store.namespaces(tree, "", count)
             return tuple(islice(namespaces_under(self.node.store, [tree], omitted=omitted), count))
 
-        return self._in_scope(stored, prefix or "", count_max)
+        limit = self._operator_may_read if self.node.access.policies.unreadable() else None
+        return self._in_scope(stored, prefix or "", count_max, limit)
 
     def agent_namespaces(self, prefix: str = "", count_max: int | None = None) -> tuple[str, ...]:
         """Like `namespaces`, but what the acting agent may read, even if the operator calls."""
@@ -471,7 +476,7 @@ class Call:
         """Those that `namespaces`, or else `agent_namespaces`, would list if they are stored."""
         found = [name for name in names if not self.scope.hides(name)]
         if self.sees_everything and not as_agent:
-            return found
+            return list(filter(self._operator_may_read, found))
         allowed = self.node.access.recallable(self.agent_chain, found, self.now_ms)
         found = list(filter(self._further_limit(), allowed))
         self.granted.update(found)

@@ -11,6 +11,7 @@ from collections.abc import Container
 from hive.api import outbox
 from hive.api.calls.call import Call
 from hive.errors import StateError
+from hive.node.coordination.hints import how_to_coordinate
 from hive.node.coordination.requests import is_coordinated
 from hive.policy.approvals import policy_of
 from hive.trust.capability import covers_namespace
@@ -82,9 +83,4 @@ def _how_to_coordinate(call: Call, namespace: str) -> str:
         applies = proposal.source and covers_namespace(proposal.namespace, namespace)
         if applies and action.is_open(call.now_ms) and policy_of(proposal).coordinated:
             return f"its policy is not active yet: see `hive policy pending {action.id.hex()[:16]}`"
-    propose = "and run `hive policy propose FILE --approve`"
-    if namespace in call.node.access.policies.prefixes:  # a new file would replace its rules
-        return f"add `coordinated = true` to its policy (`hive policy show {namespace}`), {propose}"
-    return (
-        f'write the lines `namespace = "{namespace}"` and `coordinated = true` to a file, {propose}'
-    )
+    return how_to_coordinate(call.node.access, call.node.store, namespace)

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from hive.api.calls.call import Call
 from hive.memory.erasure.terms import Term
 from hive.policy.regions import admits
+from hive.policy.table import overlaps
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import digest
 
@@ -114,7 +115,8 @@ def scope_gaps(call: Call, prefix: str) -> list[Gap]:
             continue
         if not _is_covered(name, (gap.prefix for gap in gaps if gap.cause is cause)):
             gaps.append(Gap(name, cause))
-    if node.networking.first_catch_up.is_pending() or access.policies.is_incomplete():
+    is_behind = node.networking.first_catch_up.is_pending() or access.policies.is_incomplete()
+    if is_behind or any(overlaps(each.namespace, prefix) for each in access.policies.unreadable()):
         gaps.append(Gap(prefix, Cause.CATCHING_UP))
     refused = sorted(node.facades.statistics.over_quota_namespaces())
     names = [name for name in refused if covers_namespace(prefix, name)]

@@ -61,18 +61,24 @@ def changes(call: Call, proposal: Proposal) -> Changes:
         ],
         "diff": "\n".join(unified_diff(*lines, "active", "proposed", lineterm="")),
         "starts_log": can_enable_solo(call.node),
-        "warnings": [
-            *(f"{each}; {each.hint}" for each in dead_rules.mistakes(new)),
-            *(_retirement if new.retired else _warnings)(call, new),
-            *exposed_conversations(call, proposal),
-            *_dropped_safeguards(old, new),
-            *_dependence_on_voters(call, new),
-            *_unobtainable(call, new, proposal),
-            *_asserted(call, new),
-            *_grants(call, new),
-            *_unknown_approvers(call, new),
-        ],
+        "warnings": _all_warnings(call, proposal, old, new),
     }
+
+
+def _all_warnings(call: Call, proposal: Proposal, old: Policy, new: Policy) -> list[str]:
+    if new.unreadable:
+        return [f"this node cannot read the policy, so review it on another: {new.unreadable}"]
+    return [
+        *(f"{each}; {each.hint}" for each in dead_rules.mistakes(new)),
+        *(_retirement if new.retired else _warnings)(call, new),
+        *exposed_conversations(call, proposal),
+        *_dropped_safeguards(old, new),
+        *_dependence_on_voters(call, new),
+        *_unobtainable(call, new, proposal),
+        *_asserted(call, new),
+        *_grants(call, new),
+        *_unknown_approvers(call, new),
+    ]
 
 
 def exposed_conversations(call: Call, proposal: Proposal) -> list[str]:

@@ -113,6 +113,8 @@ async def policy_explain(
     kind = next((kind for kind, name in ACTION_NAMES.items() if name == action), None)
     if node.access.policies.is_retired(namespace) and concerns(call, namespace):
         decision = Decision(DENY, f"{namespace} is retired")
+    elif node.access.policies.is_unreadable(namespace) and concerns(call, namespace):
+        decision = Decision(DENY, f"this node cannot read the policy of {namespace}")
     elif action == AGGREGATE:
         is_remote = region != node.own.region
         decision = node.access.decide_aggregate(
@@ -269,9 +271,8 @@ def _require_sound(call: Call, proposal: Proposal) -> None:
     _require_converted(call, policy)
     # A faulty rule that is already in force gets a warning, so that the rest can still be changed.
     active = call.node.access.policies.of(policy.namespace).active.policies
-    dead_rules.require_none(
-        policy, next((p for p in active if p.namespace == policy.namespace), None)
-    )
+    readable = (p for p in active if p.namespace == policy.namespace and not p.unreadable)
+    dead_rules.require_none(policy, next(readable, None))
 
 
 def _require_converted(call: Call, policy: Policy) -> None:

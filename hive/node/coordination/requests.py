@@ -7,6 +7,7 @@ from typing import Protocol
 
 from hive.errors import QuorumNotMet, StateError
 from hive.node import clocks
+from hive.node.coordination.hints import how_to_coordinate
 from hive.node.coordination.outcomes import Outcomes
 from hive.node.facades.governance import Governance
 from hive.node.facades.history import History
@@ -121,5 +122,5 @@ class Ordering:
             raise StateError(
                 f"{self._namespace} has other holders or regions than {self.prefix}, so it needs "
                 "an orderer of its own",
-                hint=f"set `coordinated = true` in the policy of {self._namespace}",
+                hint=how_to_coordinate(access, self._node.store, self._namespace),
             )

@@ -14,12 +14,13 @@ from hive.node import clocks
 from hive.node.concurrency import turns
 from hive.protocol.commands import Author
 from hive.protocol.durability.commands import CheckWrite
-from hive.protocol.durability.placement import lag_bound_s, required_classes
+from hive.protocol.durability.placement import lag_bound_s, narrow_prefixes, required_classes
 from hive.protocol.peer import Peer
+from hive.protocol.ports import PutMeta
 from hive.protocol.recovery.healing import STEP_US
 from hive.protocol.refusals import Refusal
 from hive.protocol.roster.members import Member
-from hive.trust.capability import ISSUE_AGENT, covers_namespace
+from hive.trust.capability import ISSUE_AGENT, any_covers_namespace, covers_namespace
 from hive.trust.identity.standbys import has_standby_mark
 from hive.trust.records import IssuerRecord
 from hive.trust.verification.chain import Chain
@@ -95,6 +96,11 @@ class Writes:
             for peer, each in self._placement.holders(namespace, clocks.read()).items()
         ]
 
+    def is_excluded_by_rights(self, member: Member, namespace: str) -> bool:
+        """Whether a node is a writer with limited rights, and so does not store a namespace."""
+        prefixes = narrow_prefixes(self._core.trust, member)
+        return bool(prefixes) and not any_covers_namespace(prefixes, namespace)
+
     def other_writers(self, namespace: str) -> dict[PeerId, str]:
         """The names of this organisation's other nodes that take writes in a namespace.
 
@@ -135,6 +141,10 @@ class Writes:
     def backlog(self, heads: list[Head]) -> tuple[int, int]:
         """How many deltas of these logs are at risk, and the replication lag in milliseconds."""
         return self._lag.backlog(heads, clocks.read())
+
+    def save_confirmations(self) -> tuple[PutMeta, ...]:
+        """The write that lets the next start know which writes have a second copy, if any."""
+        return self._lag.confirmations.save(clocks.read().monotonic_us)
 
     def lag_bound_s(self, namespace: str) -> int:
         """The replication lag above which the policy refuses writes; 0 without a bound."""

@@ -14,8 +14,9 @@ from hive.node.later_catch_up import State
 from hive.node.monitoring import backlog
 from hive.node.monitoring.federation import recovery
 from hive.node.presentation.labels import listed_names
-from hive.node.reporting.findings import Code, Finding
+from hive.node.reporting.findings import Code, Finding, from_reason
 from hive.policy.regions import admits
+from hive.protocol.refusals import POLICY_UNREADABLE
 
 MayRead = Callable[[str], bool]
 """Whether a read can return something at or below a prefix."""
@@ -24,6 +25,18 @@ _OUT_OF_CONTACT: Final = Code.OUT_OF_CONTACT.finding(
     "This node does not receive other nodes' writes and forgets at present.",
     "It catches up by itself once it has a working disk, a valid record and contact with them.",
     severity="info",  # another finding names the fault
+)
+_APART_FROM_OWN: Final = Code.OUT_OF_CONTACT.finding(
+    "This node has lost contact with other nodes of its organisation, so it may lack their writes "
+    "and forgets.",
+    "It catches up by itself once they are back. `hive peers` lists the absent nodes.",
+    severity="info",
+)
+_APART_FROM_ISSUERS: Final = Code.OUT_OF_CONTACT.finding(
+    "This node has lost contact with the freshness issuers, so it may lack some writes and forgets "
+    "of other organisations.",
+    "It catches up by itself once they are back. `hive peers` lists the absent nodes.",
+    severity="info",
 )
 _CATCHING_UP: Final = Code.CATCHING_UP.finding(
     "This node is fetching the writes and forgets that it has missed.",
@@ -41,6 +54,11 @@ def findings(node: NodeParts, namespace: str, may_read: MayRead) -> list[Finding
     """For a read at or below `namespace`, which is "" for a read of everything."""
     policies = node.access.policies
     found = _residency_findings(node, namespace, may_read)
+    found += [
+        from_reason("warning", POLICY_UNREADABLE, f"{policy.namespace}: {policy.unreadable}")
+        for policy in policies.unreadable()
+        if may_read(policy.namespace)
+    ]
     if policies.is_incomplete() or policies.has_unprotected_writes():
         found.append(_POLICIES_PENDING)
     if (ended := recovery.contact_findings(node)) and _reads_shared(node, may_read):
@@ -60,11 +78,15 @@ def _offline_findings(node: NodeParts) -> list[Finding]:
 def _catch_up_findings(node: NodeParts, may_read: MayRead) -> list[Finding]:
     catch_up = node.networking.listener.catch_up
     state = State.CURRENT if node.pool else catch_up.own_state()  # a pool's reads wait for a lease
+    apart = _APART_FROM_OWN
     if state is State.CURRENT:
         state = catch_up.partner_state()
+        apart = _APART_FROM_ISSUERS
         if state is State.CURRENT or not _reads_shared(node, may_read):
             return []
-    return [_OUT_OF_CONTACT if state is State.CUT_OFF else _CATCHING_UP]
+    if state is State.COMPARING:
+        return [_CATCHING_UP]
+    return [apart if catch_up.receives_writes() else _OUT_OF_CONTACT]
 
 
 def _backlog_findings(node: NodeParts, may_read: MayRead) -> list[Finding]:

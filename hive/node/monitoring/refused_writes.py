@@ -52,7 +52,8 @@ def write_findings(
     outcomes = writes.default_writes(node, namespaces=namespaces)
     if not node.network.is_fresh():
         stale = Refusal(refusals.NOT_FRESH, node.network.describe_freshness())
-        detail = writes.with_nodes(node, stale, node.settings.namespace).detail
+        stale = writes.with_nodes(node, stale, node.settings.namespace)
+        detail = stale.detail
         if working := [name for name, refusal in outcomes.items() if refusal is None]:
             detail += f"; writes still work in {', '.join(working)}"
         severity: Severity = "warning" if node.settings.namespace in working else "error"

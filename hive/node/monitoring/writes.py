@@ -146,6 +146,8 @@ def with_nodes(node: NodeParts, refusal: Refusal, namespace: str) -> Refusal:
     match refusal.reason:
         case refusals.NOT_FRESH:
             nodes = _silent_issuers(node) + _own_issuer_note(node, namespace)
+            remedy = f"{refusal.reason.remedy} {_issuer_remedy(node)}"
+            refusal = replace(refusal, reason=replace(refusal.reason, remedy=remedy))
         case refusals.NO_LEASE:
             nodes = describe_voters(node)
             remedy = lease_remedy(node, namespace, refusal.reason.remedy)
@@ -183,6 +185,23 @@ def _own_issuer_note(node: NodeParts, namespace: str) -> str:
     if own is None or not node.access.is_private(namespace) or node.network.is_fresh_within_org():
         return ""
     return f"; for the private namespace {namespace}, the issuer node of {own.org_name} is enough"
+
+
+def _issuer_remedy(node: NodeParts) -> str:
+    """How to get through the absence of an issuer, and how to prevent the next outage."""
+    trust = node.trust
+    holders = sorted({each.holder for each in trust.root.record.keys}) if trust.root else []
+    remedy = "If an issuer's node is down, start it or its standby, or restore it from a backup."
+    if len(holders) > 1:
+        action = "voters" if node.governance.is_enabled else "enable"
+        return (
+            f"{remedy} If it is gone for good, the root's holders name others with "
+            f"`hive governance {action} --issuer ORG`."
+        )
+    prevention = "add a standby (`hive invite NAME --standby`)"
+    if trust.org_count > 1:
+        prevention += " or share the root (`hive org holders ORG ORG ORG --threshold 2`)"
+    return f"{remedy} To outlive that node, {listed_names(holders)} should then {prevention}."
 
 
 def _silent_issuers(node: NodeParts) -> str:

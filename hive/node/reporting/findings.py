@@ -144,6 +144,7 @@ class Code(Enum):
     OUTBOX_WAITING = Row("outbox_waiting", DEGRADED, step=13)
     PARTNER_EXPIRING = Row("partner_expiring", DEGRADED, step=6, alert="HivePartnerExpiring")
     POLICIES_PENDING = Row("policies_pending", SERVICE, step=7)
+    POLICY_UNREADABLE = Row("policy_unreadable", SERVICE, step=refusals.POLICY_UNREADABLE.step)
     POOL_DEGRADED = Row("pool_degraded", DEGRADED, alert="HivePoolDegraded", exports_zero=True)
     POOL_DISK_FAILING = Row("pool_disk_failing", DATA)
     POOL_FORMING = Row("pool_forming", DEGRADED)

@@ -93,6 +93,8 @@ class Replica:
         access = self._facades.access
         if namespaces and access.policies.is_incomplete():
             return False
+        if any(map(access.policies.is_unreadable, namespaces)):
+            return False
         return all(access.may_be_in(regions, namespace) for namespace in namespaces)
 
     # Comparing.

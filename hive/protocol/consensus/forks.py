@@ -15,7 +15,7 @@ Only certified entries count, so no peer can invent a policy.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import field, replace
+from dataclasses import field
 from typing import Annotated, Final
 
 from hive.errors import ProtocolViolation
@@ -63,10 +63,10 @@ class _BranchPolicy(Part):
         return cls(index, policy.namespace, policy.source, orgs)
 
     def parsed(self) -> Policy:
-        from hive.policy.document import parse  # a node without policies never loads the parser
+        from hive.policy import stored  # a node without policies never loads the parser
 
         ids = {org.name: Inception(org.id) for org in self.orgs}
-        return replace(parse(self.source), org_ids=ids)
+        return stored.read(self.namespace, self.source, ids)
 
 
 @record("governance-other-branch", 1, bytes_max=STATE_BYTES_MAX)

@@ -6,15 +6,13 @@ what is confirmed. Storage receipts advance it. So do periodic probes, which ask
 log heads. A confirmation ends when its node is no longer a holder, and the others are asked again.
 
 The node asks connected holders every 5 s while anything is unconfirmed, and again for each status.
-`at_risk` also counts writes that are waiting or have timed out. After a restart that finds no
-record of earlier confirmations, it counts all of the node's writes until a suitable holder has
-answered. The same holds when the first status has yet to connect to one. `max_lag_seconds` refuses
-writes during that time too, after waiting 3 s for replication to catch up.
+`at_risk` also counts writes that are waiting or have timed out. Confirmations survive a restart
+(`confirmations`). `max_lag_seconds` refuses a write after waiting 3 s for replication to catch up.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
 from itertools import islice
 from typing import Annotated, Final, NamedTuple
@@ -28,6 +26,7 @@ from hive.protocol.component import Component, Cost
 from hive.protocol.core import Effects
 from hive.protocol.durability.collecting import ReceiptCollector
 from hive.protocol.durability.commands import CheckWrite, MeasureLag
+from hive.protocol.durability.confirmations import LOG_COUNT_MAX, Confirmations
 from hive.protocol.durability.own_logs import OwnLogs
 from hive.protocol.durability.placement import lag_bound_s, required_classes
 from hive.protocol.events import Reply, RequestId
@@ -39,10 +38,9 @@ from hive.protocol.refusals import Refusal
 from hive.protocol.state.stalls import Work
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_wall_us
 from hive.wire.codec import Array
-from hive.wire.ids import Digest, PeerId
+from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.schema import Record, record
 
-LOG_COUNT_MAX: Final = 131_072
 SAMPLED_COUNT_MAX: Final = 4_096
 """Namespaces that one measurement looks at."""
 PROBED_COUNT: Final = 3
@@ -74,13 +72,6 @@ class Backlog(NamedTuple):
     lag_ms: int
 
 
-class Confirmation(NamedTuple):
-    """The length of a log that a node has stored."""
-
-    sequence: int
-    node: bytes
-
-
 class LagMonitor(Component):
     """Answers `CheckWrite` and `MeasureLag`. It sends probes only after one of these commands."""
 
@@ -99,8 +90,7 @@ class LagMonitor(Component):
             self.core, lambda: (self._placement.inputs(), sorted(collector.signer.backends))
         )
         self._store_later = store_later
-        self._confirmed: BoundedMap[tuple[Digest, bool], Confirmation] = BoundedMap(LOG_COUNT_MAX)
-        """The longest one, keyed by log and by whether only copies in other regions count."""
+        self.confirmations = Confirmations(self.core)
         self.at_partners: BoundedMap[Digest, int] = BoundedMap(LOG_COUNT_MAX)
         """The length that another organisation has confirmed, for logs in `MeasureLag`."""
         self._waiting: dict[RequestId, tuple[str, int]] = {}
@@ -189,31 +179,21 @@ class LagMonitor(Component):
                 holders = {own.inception, *(copy.node for copy in copies)}
                 is_remote = any(copy.region != own.region for copy in copies)
             if row and (held := self.core.pending.held(head.delta)) and held.row <= row:
-                self._confirm(held, own.inception, own.region)
-            confirmed = self._confirmed_length((head.chain, is_remote), holders)
+                self._confirm(held, own.inception, own.org, own.region)
+            confirmed = self.confirmations.length(head, holders, is_remote=is_remote)
             if confirmed < head.sequence and not self._logs.was_confirmed(head):
                 yield head, confirmed
 
-    def _confirmed_length(self, key: tuple[Digest, bool], holders: Container[bytes]) -> int:
-        """Discards the confirmation of a former holder, so that a shorter one can replace it."""
-        confirmation = self._confirmed.get(key)
-        if confirmation and confirmation.node in holders:
-            return confirmation.sequence
-        self._confirmed.pop(key)
-        return 0
-
-    def _confirm(self, held: Held | None, node: bytes, region: str) -> None:
-        own = self.core.own
-        if held and (header := held.delta.header).writer == own.inception:
-            for key in ((header.chain, False), (header.chain, region != own.region)):
-                known = self._confirmed.get(key)
-                if known is None or header.sequence > known.sequence:
-                    self._confirmed.put(key, Confirmation(header.sequence, node))
-                    self.core.stalls.advanced(Work.REPLICATION, header.namespace)
+    def _confirm(self, held: Held | None, node: Inception, org: Inception, region: str) -> None:
+        if held and self.confirmations.add(held, node, org, region):
+            self.core.stalls.advanced(Work.REPLICATION, held.delta.header.namespace)
+            self.reschedule()
 
     def receipt_counted(self, receipt: StorageReceipt, copy: Copy) -> None:
-        if (copy.node, copy.backend) != (self.core.own.inception, LMDB):
-            self._confirm(self.core.pending.held(receipt.ids[-1]), copy.node, copy.region)
+        signer = self.core.trust.chain_of(receipt.node_record)
+        if signer and (copy.node, copy.backend) != (self.core.own.inception, LMDB):
+            held = self.core.pending.held(receipt.ids[-1])
+            self._confirm(held, signer.identity, signer.org, copy.region)
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         if isinstance(command, MeasureLag):
@@ -268,13 +248,20 @@ class LagMonitor(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        if not self._watched and not self._waiting:
+        save_at_us = self.confirmations.save_at_us
+        if save_at_us is None and not self._watched and not self._waiting:
             return None
+        return earliest(save_at_us, self._probe_deadline())
+
+    def _probe_deadline(self) -> MonotonicUs | None:
         probe_at_us = self._probe_at_us if self._watched else None
         return earliest(probe_at_us, *[until_us for _, until_us in self._waiting.values()])
 
     def ticked(self, now: Now) -> Effects:
-        if (due_us := self.deadline) is None or now.monotonic_us < due_us:
+        save_at_us = self.confirmations.save_at_us
+        if save_at_us is not None and save_at_us <= now.monotonic_us:
+            self._store_later(self.confirmations.save(now.monotonic_us))
+        if (due_us := self._probe_deadline()) is None or now.monotonic_us < due_us:
             return []
         effects = [each for name in self._watched for each in self._probe(name, now)]
         self._watched = {name: None for name, _ in self._waiting.values() if name}
@@ -358,7 +345,7 @@ class LagMonitor(Component):
         for held in filter(None, map(core.pending.held, message.ids)):
             if contact and may_hold(held.delta.header.namespace):
                 region = core.contacts.regions.get(sender) or core.own.region
-                self._confirm(held, contact.chain.identity, region)
+                self._confirm(held, contact.chain.identity, contact.chain.org, region)
                 header = held.delta.header
                 known = self.at_partners.get(header.chain)
                 if known is not None and self._is_partner(sender):

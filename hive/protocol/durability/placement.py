@@ -11,7 +11,10 @@ from hive.protocol.core import Core
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
 from hive.protocol.roster.members import ListedNodes, Member
 from hive.protocol.roster.nodes import NodeRoster
-from hive.trust.records import NodeRecord
+from hive.trust.capability import ISSUE_AGENT, any_covers_namespace
+from hive.trust.identity.standbys import has_standby_mark
+from hive.trust.records import NodeRecord, OrgRecord
+from hive.trust.verification.state import TrustState
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Inception, PeerId, RecordId, peer_id
 
@@ -36,6 +39,23 @@ def lag_bound_s(core: Core, namespace: str) -> int:
     return int(min((s for each in in_force for s in each.values("max_lag_seconds")), default=0))
 
 
+def narrow_prefixes(trust: TrustState, member: Member) -> tuple[str, ...]:
+    """The prefixes of a writer with limited rights, which stores nothing else.
+
+    Empty for a node that can store all that its organisation holds, or whose record is unknown. A
+    node that issues no agents stores everything, whatever its rights.
+    """
+    chain = trust.chain_of(RecordId(member.record)) or trust.node_chain(member.node)
+    if chain is None or has_standby_mark(chain.capabilities):
+        return ()
+    if not any(right.actions & ISSUE_AGENT for right in chain.capabilities):
+        return ()
+    prefixes = tuple(right.prefix for right in chain.capabilities)
+    org = trust.signed(chain.record_ids[1])
+    owned = org.record.namespaces if org and isinstance(org.record, OrgRecord) else ()
+    return () if all(any_covers_namespace(prefixes, each) for each in owned) else prefixes
+
+
 class Placement:
     """The holders of each namespace. A node that is down stays a holder until it is revoked, so an
     outage never weakens a durability class.
@@ -52,6 +72,8 @@ class Placement:
         """The name and zone of each node's backends other than LMDB."""
         self._declined: BoundedMap[tuple[PeerId, str], int] = BoundedMap(REMEMBERED_COUNT_MAX)
         self._nodes: dict[PeerId, tuple[Inception, Copy]] = {}
+        self._narrow: dict[PeerId, tuple[str, ...]] = {}
+        """The prefixes of each writer that was invited to a part of its organisation's data."""
         self._cached_until_us = 0
         self._revision = 0
 
@@ -73,7 +95,26 @@ class Placement:
         return signed.record.zone if signed and isinstance(signed.record, NodeRecord) else ""
 
     def holders(self, namespace: str, now: Now) -> dict[PeerId, Copy]:
-        """The known nodes that may hold the namespace, including this one."""
+        """The known nodes that may hold the namespace, without those whose rights exclude it.
+
+        A node whose own rights exclude it leaves out nobody. So of two nodes, at least one counts
+        the other, and they never both order claims alone.
+        """
+        found = self._permitted(namespace, now)
+        if not self._narrow:
+            return found
+        excluded = [
+            peer
+            for peer, prefixes in self._narrow.items()
+            if not any_covers_namespace(prefixes, namespace)
+        ]
+        if self._core.own.peer not in excluded:
+            for peer in excluded:
+                found.pop(peer, None)
+        return found
+
+    def _permitted(self, namespace: str, now: Now) -> dict[PeerId, Copy]:
+        """The known nodes whose organisation and region may hold the namespace."""
         core = self._core
         self.revision(now)
         orgs, regions = core.access.holders.of(namespace), core.access.rules.regions(namespace)
@@ -84,19 +125,25 @@ class Placement:
         }
 
     def revision(self, now: Now) -> int:
-        """Grows when a node joins or leaves the roster. Reads that again if the cache is old."""
+        """Grows when the roster's nodes or their rights change. Reads them if the cache is old."""
         if now.monotonic_us >= self._cached_until_us:
-            before = self._nodes
-            self._nodes = {
-                peer_id(each.node, each.org): (each.org, self._copy_on(each))
-                for each in self._roster.local_members()
+            before = self._nodes.keys(), self._narrow
+            members = {peer_id(each.node, each.org): each for each in self._roster.local_members()}
+            self._nodes = {peer: (each.org, self._copy_on(each)) for peer, each in members.items()}
+            self._narrow = {
+                peer: prefixes
+                for peer, member in members.items()
+                if (prefixes := narrow_prefixes(self._core.trust, member))
             }
             self._cached_until_us = now.monotonic_us + CACHE_US
-            self._revision += before.keys() != self._nodes.keys()
+            self._revision += before != (self._nodes.keys(), self._narrow)
         return self._revision
 
     def inputs(self) -> object:
-        """The nodes and rules from which `holders` is computed, as of the last `revision`."""
+        """The nodes and rules from which `holders` is computed, as of the last `revision`.
+
+        Rights are left out: a restart may drop the records that have them, and copies stay copies.
+        """
         access = self._core.access
         regions = [(x, access.rules.declared_regions(x)) for x in access.rules.region_prefixes()]
         return sorted(self._nodes.items()), access.holders.table(), sorted(regions)
@@ -129,7 +176,17 @@ class Placement:
 
         This node's own region is included in the spread, because the nearest holder may be there.
         """
-        core, signers = self._core, self.signers(namespace, now)
+        return self._in_order(self.signers(namespace, now))
+
+    def sources(self, namespace: str, now: Now) -> list[PeerId]:
+        """`ranked` with the nodes whose rights exclude the namespace, which may still have it."""
+        permitted = self._permitted(namespace, now).items()
+        return self._in_order(
+            {peer: copy for peer, copy in permitted if not self.has_declined(peer, namespace, now)}
+        )
+
+    def _in_order(self, signers: dict[PeerId, Copy]) -> list[PeerId]:
+        core = self._core
         own = signers.pop(core.own.peer, None)
         taken: dict[object, int] = {(False, own.region, own.zone): 1} if own else {}
         ranks: dict[PeerId, tuple[int, ...]] = {}

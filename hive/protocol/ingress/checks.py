@@ -155,6 +155,9 @@ def policy_is_known(judgement: Judgement, view: View) -> Verdict | None:
     voids its deltas, and their logs can continue.
     """
     header = judgement.header
+    is_new_write = judgement.is_own and header.kind != Kind.READS
+    if is_new_write and view.access.policies.is_unreadable(header.namespace):
+        return Refusal(refusals.POLICY_UNREADABLE, header.namespace)
     if not judgement.is_own and view.access.policies.is_syncing():
         return Waiting(refusals.POLICY_UNKNOWN, until_us=judgement.now.wall_us + SECOND_US // 4)
     is_governed = header.lease or header.kind == Kind.READS

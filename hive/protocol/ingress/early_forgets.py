@@ -410,7 +410,10 @@ class EarlyForgets:
     def _is_outside(self, entry: _Entry) -> bool:
         """Whether this node may not hold the forget, by its own rules or by the sender's."""
         objection = self._first_objection(self._holding_checks, entry.judgement)
-        is_resident = self._view.access.is_resident(entry.delta.header.namespace)
+        namespace = entry.delta.header.namespace
+        if self._view.access.policies.is_unreadable(namespace):  # its logs are not reconciled
+            return True
+        is_resident = self._view.access.is_resident(namespace)
         return entry.is_withheld or objection is not None or not is_resident
 
     def _names_a_body(self, forget: Delta) -> bool:

@@ -186,8 +186,11 @@ class PolicyApplication(Application):
                     id, org = payload[:DIGEST_BYTES], payload[DIGEST_BYTES:]
                     state.release(id, org, at.at_ms, at.generation)
                 case a.CONFIRM:
+                    state.adopt(payload, at.at_ms, at.generation)
                     state.confirm(self._subject(command, at.at_ms), command.node)
                 case kind:
+                    if kind == a.ACTIVATE:
+                        state.adopt(payload, at.at_ms, at.generation)
                     action = self._subject(command, at.at_ms)
                     if kind == a.ACTIVATE:
                         self._activating(action.epoch, at)

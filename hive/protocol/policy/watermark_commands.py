@@ -121,6 +121,7 @@ class WatermarkCommands(Application):
 
     def apply(self, command: Command, at: Applied) -> str:
         report = HeadReport.from_body_untrusted(command.payload)
+        self._approvals.adopt_epoch(report.epoch, at.at_ms, at.generation)
         watermark = self.open_watermarks().get(report.epoch)
         if watermark is None:
             return "the cut is closed"

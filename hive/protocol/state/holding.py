@@ -63,6 +63,8 @@ class Holding:
         policy = access.policies.of(namespace)
         if len(policy.epochs) > 1 or access.policies.is_retired(namespace):
             return False
+        if policy.unreadable:  # it may allow what an earlier policy or a setting does not
+            return False
         if not access.is_holder(namespace):
             return policy.was_holder(self._own.org)
         return not access.is_resident(namespace)

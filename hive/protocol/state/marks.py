@@ -11,6 +11,7 @@ everything, if the mark is damaged or any of these has changed:
 
 `marks/scanned`, `marks/replicated` and `governance/anchored-mark` in `meta` record how far the scan
 for damage, the lag probes and the anchor check have got. `marks/generation` holds the generation.
+`marks/confirmed` is no mark: see `hive.protocol.durability.confirmations`.
 The anchor indexes list their groups by namespace under `path/`; a node adds the entries that its
 store lacks.
 """

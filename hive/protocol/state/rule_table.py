@@ -81,7 +81,10 @@ class RuleTable:
         return Rule(narrow(signed, declared) if signed else declared, declared, False, retention_ms)
 
     def _retention_ms(self, namespace: str) -> int:
-        return self._policies.of(namespace).active.retention_ms or self.settings.life_ms(namespace)
+        policy = self._policies.of(namespace)
+        if policy.unreadable:  # it may replace the setting with a longer retention
+            return policy.active.retention_ms
+        return policy.active.retention_ms or self.settings.life_ms(namespace)
 
     def regions(self, namespace: str) -> tuple[str, ...]:
         """The regions that may hold a namespace."""

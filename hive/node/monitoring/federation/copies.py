@@ -146,7 +146,8 @@ def _single_copies(node: NodeParts, survey: Survey, stored: list[str]) -> dict[s
     access = node.access
     org = node.own.org
     members = node.roster.local_members()
-    partners = {(member.org, member.region) for member in members if member.org != org}
+    partners = [member for member in members if member.org != org]
+    is_excluded = node.writes.is_excluded_by_rights
     has_unknown_nodes = bool(node.governance.orgs_without(members))
     found = {}
     for name in (*stored, *survey.elsewhere()):
@@ -154,8 +155,12 @@ def _single_copies(node: NodeParts, survey: Survey, stored: list[str]) -> dict[s
             continue
         if has_unknown_nodes and node.governance.orgs_without(members, name):
             continue
-        holders = [*survey.holders(name), *survey.possible_holders(name)]
-        regions = (region for other, region in partners if other in access.holders.of(name))
+        silent = (each for each in survey.possible_holders(name) if not is_excluded(each, name))
+        holders = [*survey.holders(name), *silent]
+        orgs = access.holders.of(name)
+        regions = (
+            each.region for each in partners if each.org in orgs and not is_excluded(each, name)
+        )
         if len(holders) == 1 and not any(access.may_be_in((region,), name) for region in regions):
             found[name] = holders[0]
     return found

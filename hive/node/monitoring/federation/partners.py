@@ -8,7 +8,7 @@ from hive.federation.file import newest, orgs_of
 from hive.federation.renewal import WARNING_MS
 from hive.node import clocks
 from hive.node.assembly.parts import NodeParts
-from hive.node.monitoring.federation import renewals
+from hive.node.monitoring.federation import failure_domains, renewals
 from hive.node.reporting.findings import Code, Finding
 from hive.trust.records import DAY_MS, IssuerRecord
 from hive.trust.roles import FRESHNESS_SIGNER
@@ -52,10 +52,14 @@ def findings(node: NodeParts) -> list[Finding]:
 
 
 def advice(node: NodeParts) -> list[str]:
-    """Names each role that one node has alone, if there are other organisations to share it."""
+    """Names each role that one node, region or organisation has alone, if others could share it."""
     partners = _partners(node, clocks.read().wall_us // 1_000)
-    if node.identity.departure.own or not partners:
+    own = node.trust.chain_of(node.own.record)
+    if node.identity.departure.own or own is None:
         return []
+    domains = failure_domains.advice(node, {own.org_name, *partners})
+    if not partners:
+        return domains
     found = []
     if len(holders := _root_holders(node)) == 1:
         found.append(
@@ -68,7 +72,8 @@ def advice(node: NodeParts) -> list[str]:
             f"{voters[0]} is the only voter. While it is down, writes under a policy are refused. "
             "Name three voters: `hive governance voters --voter ORG/NODE …`."
         )
-    return [*_dependence_advice(node, list(partners)), *(f"{each} {WAY_OUT}" for each in found)]
+    sole_roles = [f"{each} {WAY_OUT}" for each in found]
+    return [*_dependence_advice(node, list(partners)), *sole_roles, *domains]
 
 
 def _dependence_advice(node: NodeParts, partners: list[str]) -> list[str]:

@@ -76,5 +76,6 @@ def findings(node: NodeParts) -> list[Finding]:
             detail=str(error),
         )
         for name, policy in sorted(newest.items())
+        if not policy.unreadable
         for error in dead_rules.mistakes(policy)
     ]
