@@ -94,6 +94,7 @@ def observe(call: Caller, desired: Desired | None, default_agent: str) -> Observ
     actions = _policy_actions(call, desired) if desired and governance["enabled"] else ()
     policies = call("policy_show")["policies"] if governance["enabled"] else ()
     converted = map(document.parse, call("policy_from_settings")["sources"])
+    invites = call("invite_list")["invites"]  # first, or a joining node could be in neither list
     listed = call("node_list")
     members = desired.members.values() if desired else ()
     own = [member for member in members if member.id == listed["own"]["org_id"]]
@@ -106,7 +107,7 @@ def observe(call: Caller, desired: Desired | None, default_agent: str) -> Observ
         nodes=listed["nodes"],
         governance=governance,
         requests=requests,
-        invites=call("invite_list")["invites"],
+        invites=invites,
         policies=policies,
         policy_actions=actions,
         residencies=[(policy.namespace, policy.regions) for policy in converted if policy.regions],

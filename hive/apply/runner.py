@@ -28,6 +28,7 @@ from hive.lazy_dataclass import dataclass
 from hive.node.clocks import now_ms
 from hive.node.home import Home
 from hive.node.identity.provisioning import federation_of, is_complete
+from hive.node.ownership import require_owner
 
 _TRY_COUNT_MAX: Final = 2
 """In one round. A step can fail once because another organisation has just taken it."""
@@ -108,6 +109,7 @@ class Runner:
     def run_round(self) -> Outcome:
         """Does all that this organisation can do now."""
         self._load()  # a refused file must not even create the lock
+        require_owner(self._home.path)
         with records.locked(self._home.path):
             self._load()
             tries = Counter[tuple[str, str]]()
@@ -175,6 +177,9 @@ class Runner:
         record, outcome = self._record, self.outcome
         if not outcome.is_accepted:
             if not self._consent(outcome):
+                if outcome.is_complete:
+                    # The run succeeds, so the operator takes the earlier files to be replaced.
+                    self._save(replace(record, accepted="", allowed=()))
                 return False
             listed = (step for step in outcome.steps if step.status is not Status.UNLISTED)
             subjects = [step.subject for step in listed]

@@ -235,3 +235,33 @@ def test_a_charter_with_another_key_or_a_future_index_wins_no_signature(in_world
         assert votes == [("acme", ["acme"]), ("corp", []), ("corp", [])]
 
     in_world(scenario, **FOUNDED)
+
+
+def test_a_newcomer_to_an_old_log_needs_its_checkpoint(in_world, tmp_path):
+    async def scenario(world):
+        team = Operators(world, tmp_path)
+        voters = 'voters = ["acme/acme-1"]\n'
+        await team.converge(await team.file(voters, acme=""))
+        while not (checkpoint := (await world.call("acme-1", "governance_status"))["checkpoint"]):
+            for _ in range(32):
+                await world.call("acme-1", "governance_probe")
+        outcome = await team.apply("acme", await team.file(voters, revision=2, acme="", bell=""))
+        line = f'checkpoint = "{checkpoint}"'
+        assert line in step_of(outcome.steps, "member bell").text
+        await team.converge(await team.file(voters + line, revision=3, acme="", bell=""))
+
+    in_world(scenario, **ALONE)
+
+
+def test_a_file_that_holds_ends_the_acceptance_of_the_earlier_one(in_world, tmp_path):
+    async def scenario(world):
+        team = Operators(world, tmp_path)
+        earlier = await team.file(acme="", bell="")
+        for org in ("acme", "bell"):
+            await team.apply(org, earlier)
+        without_bell = await team.file(revision=2, acme="")
+        assert (await team.apply("acme", without_bell, accepts=False)).is_complete
+        outcome = await team.apply("acme", earlier, accepts=False)
+        assert (unsettled(outcome.steps), outcome.done) == ({"member bell": Status.READY}, [])
+
+    in_world(scenario, **ALONE)

@@ -16,6 +16,7 @@ SUBJECTS = {
     "docs/operate/production.md": "hive token create",
     "docs/operate/production.md#replace-a-stolen-standby": "rotate issuer",
     "docs/reference/api.md": "remember",
+    "docs/reference/apply.md": "TOML",
     "docs/reference/cli.md": "Exit codes",
     "docs/reference/configuration.md": "`listen`",
     "docs/reference/deployment.md": "Containerfile",

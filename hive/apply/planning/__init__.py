@@ -39,8 +39,8 @@ def plan(
     record: Record,
     *,
     now_ms: int,
-    allowed: Collection[str] = (),
-    has_secrets_folder: bool = False,
+    allowed: Collection[str],
+    has_secrets_folder: bool,
 ) -> list[Step]:
     """Raises `ConfigError` if the file does not fit this federation."""
     require_federation(desired, observed.org_list["federation"])

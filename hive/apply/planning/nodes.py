@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from hive.apply.desired import PLAIN, STANDBY, WRITER, DesiredNode, Right, code_of
 from hive.apply.observed import REMOVED, Row, rights_of
@@ -79,8 +80,8 @@ def _invitation(
     if step := unable_to_issue(context, subject):
         return step
     risks = [f"a node with this name was {node['state']}" for node in removed[:1]]
-    if not invite and delivery and context.now_ms < int(delivery.result or 0):
-        risks.append("its invite was used or cancelled")
+    has_ended = not invite and delivery and context.now_ms < int(delivery.result or 0)
+    risks += ["its invite was used or cancelled"] if has_ended else []
     arguments = {
         "name": wanted.name,
         "region": wanted.region,
@@ -91,10 +92,12 @@ def _invitation(
         "capabilities": [right.as_argument() for right in wanted.rights],
     }
     history = [node["id"] for node in removed], delivery.result if delivery else ""
-    return ready(
+    step = ready(
         subject,
         f"invite it as a {wanted.role}" + (f" in {wanted.region}" if wanted.region else ""),
         Action("invite", arguments, secret_file=f"{wanted.name}.invite", terms=terms),
         risks=risks,
         before=code_of("node-history", history),
     )
+    is_joining = has_ended and not removed  # it may have used the invite a moment ago
+    return replace(step, waiting_for=(wanted.name,)) if is_joining else step
