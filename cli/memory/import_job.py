@@ -546,9 +546,9 @@ class Job:
         documents: Sequence[Document],
         scope: Scope,
     ) -> dict[str, list[Document]]:
-        from hive.importers.digests import mark_of
         from hive.importers.origins import by_namespace
         from hive.importers.patience import with_patience
+        from hive.store.import_digests import mark_of
 
         for document in documents:
             if self.source:

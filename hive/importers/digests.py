@@ -1,20 +1,9 @@
-"""The digests by which an import history knows an entity or a link."""
+"""The digest by which an import history knows a link."""
 
 from __future__ import annotations
 
-import hashlib
-import json
-
 from hive.graph.model import Fact
-
-
-def mark_of(*values: object) -> str:
-    """A short digest of JSON values."""
-    return hashlib.sha256(json.dumps(values).encode("ascii")).hexdigest()[:32]
-
-
-def entity_mark(where: str, name: str) -> str:
-    return mark_of(where, "entity", name)
+from hive.store.import_digests import mark_of
 
 
 def link_mark(where: str, fact: Fact) -> str:

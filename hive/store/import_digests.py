@@ -1,8 +1,9 @@
-"""The digests by which the import history names texts. Importers and nodes both compute them."""
+"""The digests by which the import history names entries. Importers and nodes both compute them."""
 
 from __future__ import annotations
 
 import hashlib
+import json
 import unicodedata
 
 
@@ -21,3 +22,12 @@ def text_mark(text: str) -> str:
     if len(lines) > 1 and all(": " in line for line in lines):
         return digest_of(*sorted(canonical(line.partition(": ")[2]) for line in lines))
     return digest_of(canonical(text))
+
+
+def mark_of(*values: object) -> str:
+    """A short digest of JSON values."""
+    return hashlib.sha256(json.dumps(values).encode("ascii")).hexdigest()[:32]
+
+
+def entity_mark(where: str, name: str) -> str:
+    return mark_of(where, "entity", name)

@@ -9,9 +9,9 @@ from click.testing import CliRunner
 from cli.main import main
 from hive import connect, initialise
 from hive.errors import StateError
-from hive.importers.digests import mark_of
 from hive.importers.earlier.marks import Manifest, Marks
 from hive.importers.hashed_paths import PathFinder
+from hive.store.import_digests import mark_of
 from hive.store.import_history import HistoryFile, hash_path, marks_file
 from tests.support.importers.marks import as_release_8, ask, record, rewrite_as_release_5, take
 

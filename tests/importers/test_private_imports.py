@@ -153,6 +153,22 @@ def test_an_interrupted_import_stays_private(project, monkeypatch, columns, sour
     assert project.shared_texts() == ["Release on Fridays.", "Use tabs."]
 
 
+def test_the_entities_of_an_interrupted_import_stay_private(project, monkeypatch):
+    client = project.space.client
+    line = '{"type": "entity", "name": "Dora Layoff", "entityType": "plan", "observations": []}\n'
+    write("graph.jsonl", line)
+    interrupt(project, monkeypatch, "import", "graph.jsonl")
+
+    def kinds_in(namespace):
+        return {entry["kind"] for entry in client.log(namespace=namespace)["entries"]}
+
+    assert kinds_in(project.private) == {"entity"}
+    client.remember("Use tabs.", namespace=project.private)
+    project.share()
+    assert project.shared_texts() == ["Use tabs."]
+    assert kinds_in(project.shared) == {"memory"}
+
+
 def test_a_dispute_from_an_interrupted_import_stays_private(project, monkeypatch):
     client = project.space.client
     id = client.remember("Dora has joined.", namespace=project.private)["id"]

@@ -27,8 +27,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, NamedTuple, Self
 
-from hive.importers.digests import mark_of
 from hive.importers.model import FIELDS, Document, Item, SharedLines, parse_destination, real_path
+from hive.store.import_digests import mark_of
 from hive.store.import_history import (
     HASHED_MANIFEST,
     HistoryFile,

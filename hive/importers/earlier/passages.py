@@ -19,11 +19,10 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from hive.importers.digests import mark_of
 from hive.importers.earlier.marks import Marks
 from hive.importers.model import HEADING_SEPARATOR, Document, Item
 from hive.importers.passages import possible_passages, split_headings
-from hive.store.import_digests import canonical
+from hive.store.import_digests import canonical, mark_of
 
 GUESS_COUNT_MAX: Final = 250_000
 

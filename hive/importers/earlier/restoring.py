@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from hive.graph.model import fact_of
-from hive.importers.digests import entity_mark, link_mark
+from hive.importers.digests import link_mark
 from hive.importers.earlier.marks import Marks, marks_of, taken_in, undated_key_of
 from hive.importers.local_history import local_histories
 from hive.importers.model import Item, destination, parse_destination
@@ -16,6 +16,7 @@ from hive.memory.deltas.delta import Delta
 from hive.memory.reissue import origins_of
 from hive.node.presentation.views import body_of, log_of
 from hive.protocol.ports import StoreReader
+from hive.store.import_digests import entity_mark
 from hive.store.import_log import MARKS, ImportLog
 
 

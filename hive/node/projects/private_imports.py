@@ -11,14 +11,14 @@ from collections.abc import Container, Iterable
 
 import trio
 
-from hive.memory.deltas.bodies import LinkBody, LinkBodyV2
+from hive.memory.deltas.bodies import EntityBody, LinkBody, LinkBodyV2
 from hive.memory.deltas.delta import Delta
 from hive.node.presentation import views
 from hive.node.projects.copies import Copies, CopyFinder, Finding
 from hive.node.projects.layouts import Layout
 from hive.store.default_imports import DefaultImport, default_imports
 from hive.store.errors import fault_of
-from hive.store.import_digests import text_mark
+from hive.store.import_digests import entity_mark, text_mark
 from hive.store.import_history import hash_name
 from hive.store.import_log import ImportLog, tagged_salt
 
@@ -27,7 +27,7 @@ class ImportedMemories:
     """The memories and links of some sources.
 
     An interrupted batch has no ids in the history. But the history got the file's name and a digest
-    of each text before the batch's first write, and a link's salt names its source.
+    of each text or entity before the first write, and a link's salt names its source.
     """
 
     def __init__(self, node: Finding, sources: Iterable[DefaultImport]) -> None:
@@ -45,7 +45,8 @@ class ImportedMemories:
                 self._interrupted.add(batch.source)
 
     def includes(self, copies: Copies, file_name: str) -> bool:
-        if not self._ids.isdisjoint(copies.names) or hash_name(file_name) in self._names:
+        is_named = bool(file_name) and hash_name(file_name) in self._names
+        if is_named or not self._ids.isdisjoint(copies.names):
             return True
         if not self._interrupted or any(id.hex() in self._listed_ids for id in copies.names):
             return False
@@ -55,6 +56,8 @@ class ImportedMemories:
         if content := views.content_in(delta):
             return bool(content.source) and text_mark(content.text) in self._marks
         body = views.body_of(delta)
+        if isinstance(body, EntityBody):
+            return entity_mark("", body.name) in self._marks
         return isinstance(body, LinkBody | LinkBodyV2) and any(
             body.salt == tagged_salt(body.salt, source) for source in self._interrupted
         )

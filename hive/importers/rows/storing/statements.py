@@ -8,14 +8,14 @@ from typing import Any, TypeVar
 
 from hive.batches import batched
 from hive.graph.model import Fact
-from hive.importers.digests import entity_mark, link_mark
+from hive.importers.digests import link_mark
 from hive.importers.links import BATCH_COUNT, link_argument
 from hive.importers.model import Caller, Document
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.planning import Action, Event, Reason, State
 from hive.importers.rows.withholding.lookups import ErasedLookups, entry_of
 from hive.importers.target import Target
-from hive.store.import_digests import digest_of
+from hive.store.import_digests import digest_of, entity_mark
 
 T = TypeVar("T")
 
@@ -89,12 +89,15 @@ class Statements:
         author = self._target.author
         source = Source(digest_of("statements", author), Kind.STATEMENTS, author, "", "", [])
         for batch in batched(list(arguments), BATCH_COUNT):
+            marks = [mark_of("", value) for value in batch]
+            events = [Event(Action.STORED, "", mark, "", mark) for mark in marks]
+            self._history.declare(source)
+            # Saved first, so that an interrupted import's entities stay private too.
+            begun = self._history.begin(source.id, "", events)
+            self._history.save()
             values = {name: [arguments[value] for value in batch]}
             done = self._client.call(verb, namespace=self._target.namespace, agent=author, **values)
             self.ids.update(zip(batch, done["ids"], strict=True))
-            ids = {mark_of("", value): self.ids[value] for value in batch}
-            events = [Event(Action.STORED, "", mark, "", mark, id) for mark, id in ids.items()]
-            self._history.declare(source)
-            self._history.note(source.id, "", events)
+            self._history.finish(begun, done["ids"])
             self._history.save()
             yield done["written"]
