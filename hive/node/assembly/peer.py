@@ -67,6 +67,7 @@ def build_driver(node: NodeParts) -> None:
         node.signers,
         node.indexer,
         node.networking.transports,
+        calls=node.calls,
         metrics=node.metrics,
         log=node.log,
         on_news=partial(_on_news, node),

@@ -161,12 +161,6 @@ def current() -> Turn | None:
     return turn if turn and turn.task is trio.lowlevel.current_task() else None
 
 
-def is_write_next() -> bool:
-    """Whether a short write call is about to start, after this task's call or beside it."""
-    turn = _CURRENT.get()
-    return turn is not None and turn.queue.starting_write_count > 0
-
-
 @contextmanager
 def waiting() -> Iterator[None]:
     """Lets other calls run during the block. It may be nested, and used outside a call."""

@@ -13,6 +13,7 @@ from __future__ import annotations
 from typing import Final
 
 from hive.memory.deltas.delta import BATCH_COUNT_MAX
+from hive.node.concurrency.turns import CallQueue
 from hive.wire.clock import MILLISECOND_US
 
 NEXT_CALL_US: Final = 20 * MILLISECOND_US
@@ -27,7 +28,7 @@ AGE_US_MAX: Final = 250 * MILLISECOND_US
 queueing anyway."""
 
 
-def quiet_us(replicating_count: int) -> int:
+def quiet_us_for(replicating_count: int) -> int:
     """How long a group waits for its next write, while so many wait for storage receipts."""
     return min(max(1, replicating_count) * QUIET_US_PER_WRITE, QUIET_US_MAX)
 
@@ -35,29 +36,42 @@ def quiet_us(replicating_count: int) -> int:
 class WriteGroup:
     """The open group, if there is one. Times are on the monotonic clock."""
 
-    def __init__(self) -> None:
+    def __init__(self, calls: CallQueue) -> None:
         self.count = 0
         """The writes in the open group; 0 without one."""
         self.due_us = 0
-        """When the latest group is or was due."""
+        """When the latest group is or was due, unless `postpone` finds further writes."""
+        self._calls = calls
         self._opened_at_us = 0
+        self._ends_at_us = 0
 
-    def add(self, now_us: int, *, wait_us: int, in_progress_count: int) -> bool:
-        """Adds a write, after which the group waits `wait_us` for the next.
+    @property
+    def expects_writes(self) -> bool:
+        """Whether a group is open, or a write call is about to start."""
+        return self.count > 0 or self._calls.starting_write_count > 0
+
+    def add(self, now_us: int, *, quiet_us: int, in_progress_count: int) -> bool:
+        """Adds a write, after which the group waits at least `quiet_us` for the next.
 
         Returns true if the driver must wake, because the group is new or is due sooner than before.
         """
         is_new = not self.count
         if is_new:
             self._opened_at_us = now_us
+        else:  # calls that never write, such as invalid ones, must not hold up a single write
+            in_progress_count += self._calls.starting_write_count
         self.count += 1
         age_us = min(max(AGE_US_MIN, in_progress_count * AGE_US_PER_WRITE), AGE_US_MAX)
-        due_us = min(now_us + wait_us, self._opened_at_us + age_us)
-        if self.count >= BATCH_COUNT_MAX:
-            due_us = min(now_us, self.due_us)
-        is_sooner = due_us < self.due_us
-        self.due_us = due_us
-        return is_new or is_sooner
+        self._ends_at_us = now_us if self.count >= BATCH_COUNT_MAX else self._opened_at_us + age_us
+        wait_us = max(quiet_us, NEXT_CALL_US if self._calls.starting_write_count else 0)
+        was_due_us = self.due_us
+        self.due_us = min(now_us + wait_us, self._ends_at_us)
+        return is_new or self.due_us < was_due_us
+
+    def postpone(self, now_us: int) -> None:
+        """Keeps a due group open for the write calls that a busy node has yet to start."""
+        if self.count and self.due_us <= now_us and self._calls.starting_write_count:
+            self.due_us = min(now_us + NEXT_CALL_US, self._ends_at_us)
 
     def close(self, now_us: int) -> None:
         """Ends the wait. The next write opens a new group."""

@@ -15,6 +15,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hive.node import clocks
+from hive.node.concurrency.turns import CallQueue
 from hive.node.network.transports import Transports
 from hive.node.reporting.logs import Log
 from hive.node.reporting.metrics import Metrics
@@ -62,6 +63,7 @@ def driver_of(scene, handle=None):
         None,
         make_indexer(store, None),
         Transports(),
+        calls=CallQueue(width=1),
         metrics=Metrics(),
         log=log,
         on_news=lambda news: None,

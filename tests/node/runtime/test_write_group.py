@@ -251,16 +251,24 @@ def test_a_fault_in_a_group_loses_no_acknowledged_write_and_forks_no_log(
 
 
 def test_a_flood_of_calls_holds_a_group_open_only_for_a_bounded_time():
-    group = WriteGroup()
-    assert group.add(0, wait_us=NEXT_CALL_US, in_progress_count=1)
+    group = WriteGroup(SimpleNamespace(starting_write_count=10_000))
+    assert group.add(0, quiet_us=0, in_progress_count=1)
     assert group.due_us == NEXT_CALL_US
-    assert not group.add(AGE_US_MIN - 1, wait_us=NEXT_CALL_US, in_progress_count=2)
+    group.postpone(AGE_US_MIN - 1)
     assert group.due_us == AGE_US_MIN
-    group.add(AGE_US_MAX - 1, wait_us=NEXT_CALL_US, in_progress_count=10_000)
+    assert not group.add(AGE_US_MIN, quiet_us=0, in_progress_count=2)
+    group.postpone(AGE_US_MAX - 1)
     assert group.due_us == AGE_US_MAX
 
 
-def test_a_full_group_is_due_at_once():
-    group = WriteGroup()
-    wakes = [group.add(7, wait_us=NEXT_CALL_US, in_progress_count=64) for _ in range(64)]
+def test_a_group_is_due_at_once_when_it_is_full_or_no_write_follows():
+    calls = SimpleNamespace(starting_write_count=1)
+    group = WriteGroup(calls)
+    wakes = [group.add(7, quiet_us=0, in_progress_count=64) for _ in range(64)]
+    group.postpone(7)
     assert (wakes, group.due_us) == ([True, *[False] * 62, True], 7)
+    group.close(7)
+    group.add(8, quiet_us=0, in_progress_count=1)
+    calls.starting_write_count = 0
+    assert group.add(9, quiet_us=0, in_progress_count=2)
+    assert group.due_us == 9
