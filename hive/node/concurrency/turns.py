@@ -80,6 +80,10 @@ NEWEST_FIRST_S: Final = 2.0
 be answered just too late."""
 YIELD_EVERY_S: Final = 0.0005
 YIELD_COUNT_MAX: Final = 16
+BURST_S: Final = 0.004
+BURST_COUNT_MAX: Final = 8
+"""Queued writes of different lanes start in one pass of the event loop, up to this expected time
+and number. Starting each alone takes about six passes, which is a tenth of a small write's cost."""
 
 
 class Overloaded(ResourceError):
@@ -243,6 +247,8 @@ class CallQueue:
             if self._must_queue(turn):
                 self._enqueue(turn)
                 await turn.decided.wait()
+                if turn in self._running:  # it is not charged for the earlier calls of its burst
+                    self._running[turn] = trio.current_time()
             else:
                 self._start(turn)
                 if self._last_task_id != id(turn.task):
@@ -387,22 +393,46 @@ class CallQueue:
             turn = self._next(now)
             start_at = self._start_time(turn)
             if start_at <= now:
-                self._dequeue(turn)
-                self._start(turn)
-                turn.decided.set()
-                await self._yield_to(turn)
+                self._grant(turn)
+                await self._yield_to(self._grant_burst(turn, now))
             else:
                 with trio.move_on_at(min(start_at, sweep_at)) as self._dispatcher_sleep:
                     await trio.sleep_forever()
         self._is_dispatching = False
 
-    async def _yield_to(self, turn: Turn) -> None:
+    def _grant(self, turn: Turn) -> None:
+        self._dequeue(turn)
+        self._start(turn)
+        turn.decided.set()
+
+    def _grant_burst(self, first: Turn, now: float) -> list[Turn]:
+        """Starts the short writes that directly follow a write, unless a read is queued.
+
+        Returns them after `first`. A lane has only one, because a pass runs its tasks in any order.
+        """
+        burst = [first]
+        if first.lane.key.kind != "write" or self._backlogged_reads or len(self._running) > 1:
+            return burst
+        lanes = {first.lane}
+        left_s = BURST_S - self._cost_s(first)
+        while self._backlogged and len(burst) < BURST_COUNT_MAX:
+            lane = self._backlogged[0]
+            is_in_order = now >= lane.rests_until and now >= lane.newest_first_until
+            left_s -= self._cost_s(lane.queued[0])
+            if lane.key.kind != "write" or lane in lanes or not is_in_order or left_s < 0:
+                break
+            lanes.add(lane)
+            burst.append(lane.queued[0])
+            self._grant(burst[-1])
+        return burst
+
+    async def _yield_to(self, burst: list[Turn]) -> None:
         """Most calls end or wait in their first step, which saves looking for one to run beside.
 
         That step can take two passes, because trio runs the tasks of a pass in any order.
         """
         for _ in range(2):
-            if turn in self._running and len(self._running) == self._width:
+            if burst[-1] in self._running and len(self._running) >= self._width:
                 await trio.lowlevel.checkpoint()
 
     async def _yield_to_servers(self) -> None:
