@@ -20,6 +20,7 @@ OTHER_FAULTS: Final = (
     *("rotate-issuer", "roll-setting", "full-disk", "hung-disk"),
     *("over-quota", "backlog", "narrow-interest"),
     *("interrupt-reads", "lose-namespace", "revert-beside", "misreport", "revoke-apart"),
+    "grouped-writes",
     *RECOVERY_VERBS,
 )
 """A run counts these too."""

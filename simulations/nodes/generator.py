@@ -13,7 +13,13 @@ from typing import Final, TypeVar
 from hive.wire.randomness import Stream
 
 from .deployment_shapes import Deployment, draw_deployment
-from .deployments.generator import add_last_steps, add_misreport, add_obstacles, add_revocations
+from .deployments.generator import (
+    add_crowds,
+    add_last_steps,
+    add_misreport,
+    add_obstacles,
+    add_revocations,
+)
 from .features import FAULTS, FEATURES, SHARING, ClientSettings
 from .life_cycle.late_edits import add_late_edits
 from .life_cycle.rare_pairs import draw_ending
@@ -252,6 +258,7 @@ def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
     if not set(settings.without) <= {SHARING}:
         return script
     script = add_obstacles(Stream(seed, "obstacles"), script)
+    script = add_crowds(Stream(seed, "crowds"), script)
     script = add_late_edits(Stream(seed, "late edits"), script)
     script = add_last_steps(Stream(seed, "last steps"), script)
     script = add_misreport(Stream(seed, "misreport"), script)

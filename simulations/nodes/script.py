@@ -78,6 +78,7 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "area": ("regional",),
     "durability": ("quorum",),
     "route": ("balancer",),
+    "crowd": ("yes",),
     "change": ("edit", "drop", "erase"),
     "after": ("stays", "returns"),
     "victim": ("primary", "follower", "both"),
@@ -113,7 +114,7 @@ _CALL: Final = "by as secret queue strike"
 
 DEPLOYMENT_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "deploy": ("shape", "writer partners regional"),
-    "order": ("", "area durability strike victim route files us"),
+    "order": ("", "area durability strike victim route files us crowd"),
     "erase-order": ("", ""),
     "token": ("", ""),
     "token-revoke": ("", ""),
@@ -129,7 +130,7 @@ DEPLOYMENT_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "misreport": ("state peer", ""),
     "revoke-apart": ("peer", ""),
 }
-ADDED_OPTIONS: Final = ("amid", "rule", "regional")
+ADDED_OPTIONS: Final = ("amid", "rule", "regional", "crowd")
 """Only `simulations.nodes.deployments.generator` draws these."""
 
 RECOVERY_VERBS: Final[Mapping[str, tuple[str, str]]] = {

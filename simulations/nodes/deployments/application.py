@@ -7,6 +7,8 @@ from typing import Final
 
 import trio
 
+from hive.memory.deltas.receipt import parse_receipt_untrusted
+
 from ..script import Step
 from ..session import Session
 from .faults import strike, victim_of
@@ -16,6 +18,8 @@ from .setup import APP_AGENT
 
 PATIENCE_S: Final = 1
 """After this time without an answer, the client repeats its call."""
+CROWD_COUNT: Final = 5
+"""The other orders of a step with `crowd`. Each has its own namespace, and so its own log."""
 
 
 class Application:
@@ -71,9 +75,35 @@ class Application:
         if "strike" in step.options:
             await self._store_under_fault(step, order, token)
             return
-        problem = await self._send(step, order, token, step.node)
+        problem = await self._send_first(step, order, token, step.node)
         if session.is_calm:
             session.expect("H1", step.node, "an order is stored", problem, "")
+
+    async def _send_first(self, step: Step, order: Order, token: Token, node: str) -> str:
+        """Sends an order, and at the same time those of its crowd, which nobody repeats."""
+        problems: list[str] = []
+        orders = [order]
+        for position in range(CROWD_COUNT if "crowd" in step.options else 0):
+            number = 10_000 + CROWD_COUNT * step.number + position
+            orders.append(Order(number, f"{order.namespace}/crowd-{position}"))
+            self._guarantees.orders[number] = orders[-1]
+
+        async def send(sent: Order) -> None:
+            problems.append(await self._send(step, sent, token, node))
+
+        async with trio.open_nursery() as nursery:
+            for sent in orders:
+                nursery.start_soon(send, sent)
+        if any(self._shares_receipt(node, sent) for sent in orders[1:]):
+            self._session.report.faults["grouped-writes"] += 1
+        return next(filter(None, problems), "")
+
+    def _shares_receipt(self, node: str, order: Order) -> bool:
+        if not (order.copies and node in self._world.running):
+            return False
+        store = self._world.node(node).store
+        newest = filter(None, (store.delta(head.delta) for head in store.heads(order.namespace)))
+        return any(parse_receipt_untrusted(held.delta.receipt).receipt.count > 1 for held in newest)
 
     async def _send(self, step: Step, order: Order, token: Token, node: str) -> str:
         """Returns the error, if any."""
@@ -103,7 +133,8 @@ class Application:
         victim = victim_of(session, step.node, step.options.get("victim", "primary"))
         send = partial(self._send, step, order, token)
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(send, step.node if "route" in step.options else victim)
+            first_node = step.node if "route" in step.options else victim
+            nursery.start_soon(self._send_first, step, order, token, first_node)
             await trio.sleep(int(step.options.get("us", 0)) / 1e6)
             await strike(session, victim, outage, step.options.get("files", ""))
             await trio.sleep(PATIENCE_S)

@@ -26,6 +26,7 @@ LOSS_PERCENT: Final = 40
 REVERT_PERCENT: Final = 50
 MISREPORT_PERCENT: Final = 50
 SEAL_PERCENT: Final = 25
+CROWD_PERCENT: Final = 50
 OPTION_OF: Final = {
     "deploy": "regional",
     "roll-setting": "rule",
@@ -47,6 +48,16 @@ def add_last_steps(stream: Stream, script: Sequence[Step]) -> tuple[Step, ...]:
     They come last, because the models could not follow a restore to a time before their policies.
     """
     return _Generator(stream, script).draw_last()
+
+
+def add_crowds(stream: Stream, script: Sequence[Step]) -> tuple[Step, ...]:
+    """Gives some orders other clients' orders beside them, so that the node groups their writes."""
+    return tuple(
+        replace(step, options={**step.options, "crowd": "yes"})
+        if step.verb == "order" and stream.below(100) < CROWD_PERCENT
+        else step
+        for step in script
+    )
 
 
 def add_misreport(stream: Stream, script: Sequence[Step]) -> tuple[Step, ...]:
