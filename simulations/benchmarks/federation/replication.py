@@ -21,6 +21,16 @@ time. The total rate starts at `rate_min` and doubles after each step of `step_s
 `rate_max` or until the nodes fall behind. A write's delay lasts from its answer until the last node
 has committed it. CPU time is for one write on one node, with anchoring and indexing, less the idle
 load. All nodes share this machine, so they fall behind earlier than with a core each.
+
+With `sustain_s`, it measures the rate of single writes that one node sustains for so long, first as
+a writer and then as a receiver. Two organisations have a node each, and `agent_count` agents write
+to a shared namespace through 64 clients. The writer takes them over HTTP. For the receiver, this
+process takes the writer's place with a node that has no HTTP and no search index, because a whole
+writer is slower than a receiver. A short trial at full speed finds each node's capacity, and 80% of
+it is offered, or else `writer_rate` and `receiver_rate`. A rate is sustained if it was accepted,
+99% of the writes took under a second, and the search index ended at most five seconds behind.
+Otherwise 70% of it is tried once. A delay counts from when the write was due: until its answer on
+the writer, and until its commit on the receiver. Use an idle machine with two cores or more.
 """
 
 from __future__ import annotations
@@ -42,6 +52,7 @@ from ..fixtures.pairs import HivePair, HypercorePair, Pair
 from ..fixtures.program import cpu_s, programs
 from .load_curve import measure_curve
 from .load_report import CurveReport
+from .sustained_rate import SustainedReport, measure_sustained
 
 DOCSTRING_COUNT: Final = 1_000
 TEXT_LENGTH: Final = 200
@@ -112,10 +123,20 @@ def measure(
     rate_min: int = 10,
     rate_max: int = 320,
     step_s: int = 10,
+    sustain_s: int = 0,
+    agent_count: int = 200,
+    writer_rate: int = 0,
+    receiver_rate: int = 0,
     baseline: Path | None = None,
     hypercore: Path | None = None,
-) -> ReplicationReport | CurveReport:
-    """Measures a pair of nodes or, with `org_count`, a federation under a rising load."""
+) -> ReplicationReport | CurveReport | SustainedReport:
+    """Measures a pair of nodes: their costs or, with `sustain_s`, their rates. With `org_count`, it
+    measures a federation under a rising load."""
+    if sustain_s:
+        if org_count or baseline or hypercore:
+            hint = "omit org_count, --baseline and --hypercore"
+            raise ConfigError("sustain_s measures two nodes of this version", hint=hint)
+        return measure_sustained(prose(), sustain_s, agent_count, writer_rate, receiver_rate)
     if not org_count:
         counts = single_count, batch_count, round_count, memory_count
         return measure_pair(*counts, baseline=baseline, hypercore=hypercore)
