@@ -6,7 +6,7 @@ counts and id lookups are built on it, so that unreadable data looks the same as
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 from itertools import islice
@@ -813,10 +813,11 @@ class Call:
     ) -> list[tuple[str, Draft]]:
         """`check` for drafts in several namespaces. The drafts to sign keep their order."""
         placed = list(placed)
-        checked = {}
+        checked: dict[str, Iterator[Draft]] = {}
         for namespace, drafts in _by_namespace(placed).items():
+            if checked:
+                await trio.lowlevel.checkpoint()
             checked[namespace] = iter(await self.check(namespace, drafts, **options))
-            await trio.lowlevel.checkpoint()
         return [(namespace, next(checked[namespace])) for namespace, _ in placed]
 
     async def check_dry_run(self, placed: Iterable[tuple[str, Draft]], **options: bool) -> None:

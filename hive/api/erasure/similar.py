@@ -24,6 +24,7 @@ from hive.api.calls.call import Call
 from hive.api.erasure.filtering import queued_forget_of
 from hive.api.erasure.selection import MATCH_COUNT_MAX
 from hive.api.lookup import version_ids
+from hive.batches import batched
 from hive.errors import StoreError
 from hive.graph.life_cycle.lives import LifeReader
 from hive.graph.life_cycle.removals import invalidated_like
@@ -43,6 +44,8 @@ MISS_COUNT_MAX: Final = 64
 """A lookup ends after this many candidates in a row that it did not want."""
 QUICK_COUNT_MAX: Final = 4
 """The lookups for so few targets cost less than a worker thread."""
+LOOKUP_COUNT: Final = 128
+"""The texts in one read of the index. Every update waits for such a read to end."""
 
 
 class Version(NamedTuple):
@@ -143,30 +146,30 @@ def _searched_with(call: Call, namespace: str) -> list[str]:
 async def _with_whole_text(call: Call, targets: Sequence[Version]) -> list[Held]:
     """A short value under a key, such as a flag, is not looked for."""
     searched = cache(partial(_searched_with, call))
-    sought = [
-        (namespace, passages)
+    sought = {
+        (namespace, passages.content): (namespace, passages)
         for held, passages in targets
         if passages.own and not (passages.content.key is not None and passages.is_short)
         for namespace in searched(held.delta.header.namespace)
-    ]
-    if not sought:
-        return []
+    }
+    target_rows = {held.row for held, _ in targets}
 
-    def look_up(index: GraphIndex) -> list[Held]:
-        search = TextSearch(call, index, {held.row for held, _ in targets})
-        distinct = {(name, passages.content): passages for name, passages in sought}
-        found = {
+    def look_up(texts: Sequence[tuple[str, Passages]], index: GraphIndex) -> dict[int, Held]:
+        search = TextSearch(call, index, target_rows)
+        return {
             copy.held.row: copy.held
-            for (namespace, _), passages in distinct.items()
+            for namespace, passages in texts
             for copy in _copies_of(search, namespace, passages)
         }
-        return sorted(found.values(), key=lambda held: held.delta.header.hlc, reverse=True)
 
     org = call.node.own.org
     need = Need({namespace for namespace, _ in sought}, lambda lane: lane.org == org)
-    return await call.node.graph.read_always(
-        look_up, is_quick=len(sought) <= QUICK_COUNT_MAX, need=need
-    )
+    found: dict[int, Held] = {}
+    for texts in batched(list(sought.values()), LOOKUP_COUNT):
+        found |= await call.node.graph.read_always(
+            partial(look_up, texts), is_quick=len(sought) <= QUICK_COUNT_MAX, need=need
+        )
+    return sorted(found.values(), key=lambda held: held.delta.header.hlc, reverse=True)
 
 
 def _copies_of(search: TextSearch, namespace: str, erased: Passages) -> list[Version]:

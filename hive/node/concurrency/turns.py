@@ -9,7 +9,9 @@ starve them, because most of a small write's work is done in a shared commit and
 
 A running call cannot be interrupted. Its time counts while it runs, though, so the next call starts
 beside it once it is ahead by twice that call's expected time, or after `BLOCK_S_MAX`.
-So similar calls run one at a time, and a short call does not wait for a long one to end.
+So similar calls run one at a time, and a short call does not wait for a long one to end. That head
+start can still last several times as long as the short call, so a call that is about to scan gives
+it up with `begin_scan()`.
 
 The short call may still wait for a lock or for the GIL, which the long one holds nearly all the
 time. So while another agent makes occasional short reads, their share is kept free in advance: the
@@ -147,6 +149,7 @@ class Turn:
         self.task = trio.lowlevel.current_task()
         self.arrived_at = trio.current_time()
         self.used_s = 0.0
+        self.is_scanning = False
         self.is_refusable = False
         self.refusal: Overloaded | None = None
 
@@ -176,6 +179,15 @@ def waiting() -> Iterator[None]:
         yield
     finally:
         turn.queue.resume(turn)
+
+
+def begin_scan() -> None:
+    """Lets other lanes' calls start beside this one at once, unless they are the same operation.
+
+    The caller must yield often. It is still charged for its time.
+    """
+    if turn := current():
+        turn.queue.begin_scan(turn)
 
 
 async def sleep(seconds: float) -> None:
@@ -273,6 +285,10 @@ class CallQueue:
         turn.lane.shortest_s = min(cost_s, SHORTEST_GROWTH * turn.lane.shortest_s or cost_s)
         self._rest(turn.lane, min(cost_s, average_s))
 
+    def begin_scan(self, turn: Turn) -> None:
+        turn.is_scanning = True
+        self._dispatcher_sleep.cancel()
+
     def pause(self, turn: Turn) -> bool:
         """Stops charging a call. Returns whether it was running."""
         started_at = self._running.pop(turn, None)
@@ -367,10 +383,14 @@ class CallQueue:
         cost_s = self._cost_s(turn)
         position_s: float = turn.lane.used_s + cost_s * 2 ** min(1 + own_count, 16)
         block_s_max = max(BLOCK_S_MAX, 2 * cost_s)
-        ends = sorted(
-            started_at + min(block_s_max, position_s - other.lane.used_s)
-            for other, started_at in self._running.items()
-        )
+
+        def blocked_s(other: Turn) -> float:
+            is_similar = other.lane is turn.lane or other.operation == turn.operation
+            if other.is_scanning and not is_similar:
+                return 0.0
+            return min(block_s_max, position_s - other.lane.used_s)
+
+        ends = sorted(started_at + blocked_s(other) for other, started_at in self._running.items())
         return max(ends[-self._width], turn.lane.rests_until)
 
     def _start(self, turn: Turn) -> None:

@@ -3,10 +3,12 @@
 import itertools
 import json
 import shlex
+from collections import Counter
 
 import pytest
 
 from hive import ConfigError, NotPermitted, connect, initialise
+from hive.api.erasure import similar
 from hive.api.erasure.filtering import ForgetFilter
 from hive.api.erasure.other_types import with_other_types
 from hive.api.erasure.steps import matching
@@ -173,3 +175,22 @@ def test_a_forget_of_links_reads_no_erased_link(hive, space, monkeypatch):
     assert len(hive.forget_matching(namespace=space, links=True)["targets"]) == 1
     assert read
     assert set(erased).isdisjoint(read)
+
+
+def test_the_search_for_copies_frees_the_index_between_pages(hive, space, monkeypatch):
+    texts = [f"The pump in hall {number} leaks at its lower seal" for number in range(5)]
+    for tags in (["old"], ["old", "kept"]):
+        hive.remember_many([{"text": text, "tags": tags} for text in texts], namespace=space)
+    ids = [x["id"] for x in hive.list(namespace=space)["memories"] if x["tags"] == ["old"]]
+    counts = Counter()
+    copies_of = similar._copies_of
+
+    def counted(search, *arguments):
+        counts[search] += 1  # each read of the index has its own search
+        return copies_of(search, *arguments)
+
+    monkeypatch.setattr(similar, "LOOKUP_COUNT", 2)
+    monkeypatch.setattr(similar, "_copies_of", counted)
+    copies = hive.forget(ids, dry_run=True)["copies"]
+    assert sorted(copy["text"] for copy in copies) == texts
+    assert list(counts.values()) == [2, 2, 1]

@@ -156,3 +156,28 @@ async def test_a_call_that_hangs_does_not_stop_the_queue():
     await service.queue.take(LaneKey("agent", "read"), "recall")
     await service.call("agent", 0.02)
     assert service.outcomes == {"in time": 1}
+
+
+@virtual
+async def test_a_scan_delays_another_agents_scan_but_not_its_update():
+    queue = CallQueue(1)
+    waits_s = {}
+
+    async def call(agent, operation, work_s):
+        arrived_at = trio.current_time()
+        turn = await queue.take(LaneKey(agent, "write"), operation)
+        waits_s[agent] = trio.current_time() - arrived_at
+        if operation == "forget_matching":
+            turns.begin_scan()
+        await trio.sleep(work_s)
+        queue.end(turn)
+
+    await call("editor", "update", 0.1)
+    await call("second", "forget_matching", 0.1)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(call, "first", "forget_matching", 3)
+        await trio.sleep(0.01)
+        await call("editor", "update", 0.01)
+        await call("second", "forget_matching", 0.1)
+    assert waits_s["editor"] == 0
+    assert waits_s["second"] > 0.1

@@ -38,6 +38,7 @@ from hive.errors import NotPermitted, StateError
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.queries.filters import RecallFilter
+from hive.node.concurrency import turns
 from hive.node.erasure.split_items import item_of
 from hive.store.lmdb.row_search import entries_at, without_body
 from hive.wire.ids import DeltaId, RecordId
@@ -82,6 +83,7 @@ class Matching:
     async def scan(self, where: Mapping[str, Any]) -> None:
         """Raises a `HiveError` if the forget would miss what was meant. `where` is as given."""
         call = self._call
+        turns.begin_scan()
         await self._prepare()
         await self._find_matches()
         if self._present and not self.has_more:

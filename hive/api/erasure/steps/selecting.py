@@ -49,7 +49,9 @@ async def select_ids(call: Call, ids: Sequence[str], namespace: str) -> Selectio
     selection.pending_writes = [writes[id] for id in ids if id in writes]
     for action in selection.pending_writes:
         require_droppable(call, action)
-    for id in dict.fromkeys(id for id in ids if id not in writes):
+    for position, id in enumerate(dict.fromkeys(id for id in ids if id not in writes)):
+        if position:
+            await trio.lowlevel.checkpoint()
         if ownerless := await ownerless_versions(call, id):
             selection.ownerless += ownerless
         else:
@@ -79,7 +81,6 @@ async def _held_edits(call: Call, selection: Selection) -> list[Held]:
 
 
 async def _find(call: Call, id: str) -> Held:
-    await trio.lowlevel.checkpoint()
     try:
         held = own_successor(call, find_to_forget(call, id))
     except NotFound:

@@ -28,7 +28,8 @@ async def write(call: Call, plan: Plan) -> list[Written]:
     call.queued |= plan.queued_forgets
     async with plan.selection.removal:
         forgets, awaiting_approval = await _write_forgets(call, plan.drafts)
-        await discard_queued(node, [held.delta.id for held in plan.having(Fate.DISCARD_QUEUED)])
+        if queued := plan.having(Fate.DISCARD_QUEUED):
+            await discard_queued(node, [held.delta.id for held in queued])
         if own_copies := plan.own_copies:
             await node.kinds.abandoned.erase(own_copies)
         if awaiting_approval:
