@@ -7,7 +7,6 @@ from functools import partial
 from typing import TypeVar
 
 from hive.graph.life_cycle.lives import ALL, LifeReader
-from hive.graph.storage.deltas import intact_body
 from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
@@ -17,7 +16,6 @@ from hive.memory.life_cycle import (
     first_with_text,
     key_digest,
     text_digest,
-    version_of,
 )
 from hive.memory.reissue import origins_of
 from hive.node import clocks
@@ -103,19 +101,16 @@ class Lives:
         if current is None or not current.replaces:
             return None
         wanted = text_digest(text)
-        indexed = await self._graph.read_always(
-            lambda index: index.versions.replaced_with_text(current.id, wanted),
-            is_quick=True,
-            need=Need(()),
-        )
-        return first_with_text([*map(self._with_digest, life.versions), *indexed], wanted)
 
-    def _with_digest(self, version: Version) -> Version:
-        """The index has no row for a memory whose only updates are queued."""
-        is_known = version.text_digest or not version.has_body
-        if is_known or (held := self._graph.stored_deltas.delta(version.id)) is None:
-            return version
-        return version_of(held.delta, intact_body(held.delta))
+        def look_up(index: GraphIndex) -> list[Version]:
+            # The index has no row, and so no digest, for a memory whose only updates are queued.
+            ids = (x.id for x in life.versions if x.has_body and not x.text_digest)
+            stored = filter(None, map(index.deltas.delta, ids))
+            unindexed = filter(None, map(index.versions.read, stored))
+            return [*unindexed, *index.versions.replaced_with_text(current.id, wanted)]
+
+        found = await self._graph.read_always(look_up, is_quick=True, need=Need(()))
+        return first_with_text([*life.versions, *found], wanted)
 
     async def superseded(self, stored: Sequence[Held]) -> set[int]:
         """The rows of the memories among these deltas that a later version has replaced."""
