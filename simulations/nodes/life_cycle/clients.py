@@ -367,7 +367,9 @@ class Clients:
                     if writer != node and each.kind == "version" and each.id not in write.targets
                     if at_ms - hlc_wall_ms(each.stamp) <= CONCURRENT_MS
                 }
-                model = Model(replace(holdings, logged=holdings.logged - concurrent), at_ms)
+                # A pool can commit a write seconds after a separated member has signed it.
+                signed_ms = min(at_ms, hlc_wall_ms(write.stamp))
+                model = Model(replace(holdings, logged=holdings.logged - concurrent), signed_ms)
                 memory, base = model.memory_of(write.targets[0]), model.find(write.targets[0])
                 why = "forgotten" if base in model.forgotten else "replaced or expired"
                 heads = [id for x in (memory.heads if memory else ()) for id in (x.id, *x.origins)]
