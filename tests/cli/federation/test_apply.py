@@ -42,3 +42,15 @@ def test_a_file_is_printed_edited_accepted_and_applied(world):
     world.fails("acme", f"apply {file}", 2, "has changed since this home accepted revision 1")
     world.fails("acme", "org entry bell", 2, "belongs to acme")
     world.fails("nobody", f"apply {file}", 2, "hive org entry")
+
+
+def test_a_terminal_shows_the_file_and_asks(world, monkeypatch):
+    world.start()
+    Path("federation.toml").write_text(world.type("acme", "apply --print").stdout + AGENT)
+    monkeypatch.setattr("cli.common.session._is_person", lambda: True)
+    line = "apply federation.toml --secrets out"
+    declined = world.type("acme", line, stdin="n\n")
+    assert (declined.exit_code, Path("out").exists()) == (3, False)
+    assert "agent scribe, with a token: acme/notes=recall" in declined.stderr
+    assert world.type("acme", line, stdin="y\n").exit_code == 0
+    assert Path("out/scribe.token").exists()
