@@ -1,17 +1,28 @@
 """The production guide runs as written, and its federation survives each loss that it names."""
 
 import json
+import re
 import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from http.client import HTTPConnection
+from itertools import takewhile
 
 import pytest
 
 from hive import HiveError, connect
 from hive.testbed.loopback import free_addresses
-from tests.docs.docs_pages import PRODUCTION, ROOT, Shell, Step, check_output, retried, script
+from tests.docs.docs_pages import (
+    PRODUCTION,
+    ROOT,
+    Shell,
+    Step,
+    check_output,
+    retried,
+    script,
+    steps,
+)
 from tests.support.forking import forking_hive
 
 pytestmark = [pytest.mark.slow, pytest.mark.release]
@@ -69,6 +80,30 @@ def test_the_guide_builds_a_federation_that_survives_any_loss(shell, tmp_path):
         assert b"hive_up 1" in scraper.getresponse().read()
     for name, lost in LOSSES.items():
         check_loss(shell, name, lost)
+
+
+def test_the_set_up_takes_twelve_commands_that_change_nothing_when_repeated(tmp_path):
+    set_up = list(takewhile(lambda step: "hive remember" not in step.code, steps(PRODUCTION)))
+    assert sum(len(re.findall(r"\bhive ", step.code)) for step in set_up) <= 12
+    code = "\n".join(retried(step) if step.is_retried else step.code for step in set_up)
+    shutil.copytree(ROOT / "examples", tmp_path / "examples")
+
+    def state():
+        files = [*tmp_path.glob("*/node.pid"), *tmp_path.glob("*/config.toml")]
+        files += [*tmp_path.glob("secrets/*"), *tmp_path.glob("federation/*")]
+        reports = ("org list", "org requests", "policy history", "agent list", "invite --list")
+        homes = ("acme-1", "bell-1", "corp-1")
+        shown = [shell.output(f"hive {line} --home {home}") for home in homes for line in reports]
+        return shown, {path: path.read_bytes() for path in files}
+
+    with Shell(tmp_path, str(forking_hive().parent)) as shell:
+        shell.output(code)
+        before = state()
+        assert "acme, bell, corp, with a threshold of 2" in before[0][0]
+        repeated = shell.output(code)
+        assert state() == before
+        # The dry run and each `hive apply` print a plan, in which every step holds.
+        assert re.findall(r"(?m)^(holds|done|ready|waiting|unlisted)\b", repeated) == ["holds"] * 4
 
 
 def keep_writing(home, namespace, acknowledged, stopped):
