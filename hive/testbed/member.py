@@ -52,9 +52,11 @@ class Member:
         """Its process; 0 where none runs."""
         return self.process.pid if self.process is not None else 0
 
-    def start(self, program: Sequence[str] = (sys.executable, "-P", "-m", "hive.cli")) -> None:
-        """Starts the process; `await_ready` waits for it."""
-        command = [*program, "up", "--home", str(self.home)]
+    def start(
+        self, program: Sequence[str] = (sys.executable, "-P", "-m", "hive.cli"), *options: str
+    ) -> None:
+        """Starts the process with these options of `hive up`; `await_ready` waits for it."""
+        command = [*program, "up", "--home", str(self.home), *options]
         environment = {
             name: value for name, value in os.environ.items() if not name.startswith("HIVE_")
         }

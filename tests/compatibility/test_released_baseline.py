@@ -23,6 +23,7 @@ def test_a_benchmark_measures_the_last_release_beside_this_one(release):
     report = graph.measure(link_count=10, query_count=2, baseline=forking_hive(release.path))
     assert report.baseline_import_cpu_s > 0
     assert report.latencies[0].cpu_p50_ms["baseline"] > 0
+    assert report.python_calls["query of depth 3"]["hive"] > 0
 
 
 @pytest.mark.release

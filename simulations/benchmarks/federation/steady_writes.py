@@ -11,6 +11,7 @@ from statistics import fmean, median
 from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
+from hive.batches import batched
 from hive.errors import ConfigError
 from hive.node import clocks
 from hive.node.reporting.metrics import ARRIVAL_COUNT_MAX
@@ -37,6 +38,8 @@ NODE_COUNT: Final = 4
 """Few enough for a full mesh, so that no receiver forwards a write."""
 TEXT_LENGTH: Final = 100
 INTERVAL_S: Final = 0.1
+TURN_COUNT: Final = 5
+"""Writes to one program before the next has its turn."""
 FLOOR_OFFSET_S: Final = 0.065
 """From the start of a write to the floor's calls. The nodes have usually finished by then."""
 WARM_UP_COUNT: Final = 30
@@ -46,7 +49,7 @@ IDLE_S: Final = 10
 
 
 class SteadyRun(NamedTuple):
-    """One program's turn. CPU times are for one write on one node."""
+    """One program's round. CPU times are for one write on one node."""
 
     program: str
     writer_cpu_ms: float
@@ -77,17 +80,37 @@ def measure_steady(
     capacity = WARM_UP_COUNT + round_count * write_count
     with ExitStack() as stack:
         meshes = [_Mesh(stack, name, program, capacity) for name, program in programs.items()]
-        for mesh in meshes:
-            mesh.write(warm_up)
+        _write_in_turns(meshes, warm_up)
         runs = []
         for _ in range(round_count):
             idle = idle_usage([node for mesh in meshes for node in mesh.nodes], IDLE_S)
-            written = list(islice(texts, write_count))
-            for mesh in meshes:
-                runs.append(mesh.measure(written, idle))
+            meters = [CpuMeter(mesh.nodes) for mesh in meshes]
+            written = _write_in_turns(meshes, list(islice(texts, write_count)))
+            usages = [meter.read() for meter in meters]
+            for mesh, writes, usage in zip(meshes, written, usages, strict=True):
+                runs.append(mesh.figures(writes, usage, idle))
                 say(runs[-1].text())
             meshes.reverse()
         return runs
+
+
+class _Write(NamedTuple):
+    id: str
+    began_at_us: int
+    """By the wall clock."""
+    floor_cpu_s: float
+
+
+def _write_in_turns(meshes: Sequence[_Mesh], texts: Sequence[str]) -> list[list[_Write]]:
+    """Each mesh's writes, once all of its nodes have stored and indexed them."""
+    written: list[list[_Write]] = [[] for _ in meshes]
+    for turn in batched(texts, TURN_COUNT):
+        for mesh, writes in zip(meshes, written, strict=True):
+            writes += mesh.write(turn)
+    time.sleep(SETTLE_S)
+    for mesh, writes in zip(meshes, written, strict=True):
+        mesh.await_indexed(writes[-1].id)
+    return written
 
 
 class _Mesh:
@@ -118,45 +141,38 @@ class _Mesh:
             receiver.await_ready(PATIENCE_S)
         self._federation.wait(is_connected, self.nodes, "to connect", PATIENCE_S, POLL_S)
 
-    def measure(self, texts: Sequence[str], idle: Usage) -> SteadyRun:
-        meter = CpuMeter(self.nodes)
-        began_at_us, floor_s = self.write(texts)
-        cpu_ms = meter.read().above_ms(idle)
+    def figures(self, writes: Sequence[_Write], usage: Usage, idle: Usage) -> SteadyRun:
+        cpu_ms = usage.above_ms(idle)
         idle_s = fmean(idle.cpu_s[node.name] for node in self.nodes)
+        began_at_us = {write.id: write.began_at_us for write in writes}
         return SteadyRun(
             program=self._name,
-            writer_cpu_ms=cpu_ms[self._writer.name] / len(texts),
-            receiver_cpu_ms=fmean(cpu_ms[node.name] for node in self._receivers) / len(texts),
-            floor_cpu_ms=1e3 * floor_s / len(texts),
+            writer_cpu_ms=cpu_ms[self._writer.name] / len(writes),
+            receiver_cpu_ms=fmean(cpu_ms[node.name] for node in self._receivers) / len(writes),
+            floor_cpu_ms=1e3 * fmean(write.floor_cpu_s for write in writes),
             delay_p50_ms=median(delays_us(self._receivers, began_at_us)) / 1e3,
             idle_cpu_ms_per_s=1e3 * idle_s / idle.elapsed_s,
         )
 
-    def write(self, texts: Sequence[str]) -> tuple[dict[str, int], float]:
-        """Writes at the steady rate, and waits until every node has stored and indexed it all.
-
-        Returns the wall time at which each write began, by its id, and the floor's CPU seconds.
-        """
+    def write(self, texts: Sequence[str]) -> list[_Write]:
+        """Writes at the steady rate, and returns when the next write would be due."""
         frames = [self._floor.frame(text) for text in texts]
-        began_at_us: dict[str, int] = {}
-        floor_s = 0.0
-        with self._writer.connection() as client:
-            due_s = time.perf_counter()
-            for text, frame in zip(texts, frames, strict=True):
-                _sleep_until(due_s)
-                now_us = clocks.read().wall_us
-                last_id = client.remember(text, namespace=COMMONS)["id"]
-                began_at_us[last_id] = now_us
-                _sleep_until(due_s + FLOOR_OFFSET_S)
-                floor_s += self._floor.receive_cpu_s(frame)
-                due_s += INTERVAL_S
+        writes = []
+        due_s = time.perf_counter()
+        for text, frame in zip(texts, frames, strict=True):
+            now_us = clocks.read().wall_us
+            id = self._writer.call("remember", text=text, namespace=COMMONS)["id"]
+            _sleep_until(due_s + FLOOR_OFFSET_S)
+            writes.append(_Write(id, now_us, self._floor.receive_cpu_s(frame)))
+            due_s += INTERVAL_S
+            _sleep_until(due_s)
+        return writes
 
+    def await_indexed(self, last_id: str) -> None:
         def has_finished(node: Member) -> bool:
             return node.held(last_id) is not None and has_indexed(node)  # a log is stored in order
 
-        time.sleep(SETTLE_S)
         self._federation.wait(has_finished, self.nodes, "to index the writes", PATIENCE_S, POLL_S)
-        return began_at_us, floor_s
 
 
 def _sleep_until(at_s: float) -> None:

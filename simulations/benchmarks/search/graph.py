@@ -8,6 +8,7 @@ A query asks for the first 100 links from each of 200 entities. SQLite has no ri
 provenance. Depth 3 is measured first, with colder caches.
 
 With `--baseline`, a node of that program takes turns with this one, for each batch and each query.
+Further nodes then count the Python calls of both, on the first 2,000 links.
 
 Then 16 pattern queries run on a supply chain with as many links, and in Ladybug if that is
 installed. Both run in this process and return all rows, so these times exclude hive's API. Ladybug
@@ -37,10 +38,13 @@ from hive.node import clocks
 from hive.testbed.any_release import connect_any_release
 from hive.wire.randomness import Stream
 
+from ..fixtures.call_counter import CallCounter
 from ..fixtures.pattern_queries import PatternReport, measure_patterns
 from ..fixtures.program import cpu_s, init_home, peak_resident_bytes, programs, run
+from ..single_node.python_calls import Counts, call_lines, calls_per_round
 
 PAGE_COUNT: Final = 100
+COUNTED_LINK_COUNT: Final = 2_000
 GOAL_LINK_COUNT: Final = 100_000
 IMPORT_GOAL_S: Final = 30
 P95_GOAL_MS: Final = {3: 10, 5: 50}
@@ -79,6 +83,7 @@ class GraphReport:
     sqlite_import_cpu_s: float = 0
     baseline_import_cpu_s: float | None = None
     patterns: PatternReport | None = None
+    python_calls: Counts = field(default_factory=dict)
 
     @property
     def goal_met(self) -> bool:
@@ -113,6 +118,7 @@ class GraphReport:
             f"node CPU: {self.import_cpu_s:.1f} s to import, {self.query_cpu_ms:.1f} ms a query\n"
             f"peak resident memory of the node: {self.peak_resident_bytes / 1e6:.0f} MB"
             + (f"\n\n{self.patterns.text()}" if self.patterns else "")
+            + "".join(f"\n{line}" for line in call_lines(self.python_calls))
         )
 
 
@@ -147,10 +153,8 @@ def measure(
         table = stack.enter_context(closing(sqlite3.connect(folder / "table")))
         imports = _Timings()
         imports.take("sqlite", os.getpid(), partial(_fill, table, links))
-        nodes = {
-            name: _start(stack, program, folder / name)
-            for name, program in programs(baseline).items()
-        }
+        compared = programs(baseline)
+        nodes = {name: _start(stack, program, folder / name) for name, program in compared.items()}
         began_cpu_s = {name: cpu_s(node.pid) for name, node in nodes.items()}
         _import(nodes, links[: link_count // 2], imports)
         halfway_ms = clocks.now_ms()
@@ -170,7 +174,30 @@ def measure(
             sqlite_import_cpu_s=sum(imports.cpu_s["sqlite"]),
             baseline_import_cpu_s=import_cpu_s.get("baseline"),
             patterns=measure_patterns(link_count, folder),
+            python_calls=_count_calls(compared, links[:COUNTED_LINK_COUNT]) if baseline else {},
         )
+
+
+def _count_calls(
+    compared: Mapping[str, Sequence[str]], links: Sequence[tuple[str, str, str]]
+) -> Counts:
+    counts: Counts = defaultdict(dict)
+
+    def query(node: _Node, depth: int, number: int) -> None:
+        node.client.call("kg_query", entity=links[0][0], depth=depth, count=PAGE_COUNT)
+
+    for name, program in compared.items():
+        with ExitStack() as stack:
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
+            counter = CallCounter(program, folder / "calls")
+            node = _start(stack, counter.program, folder / "home")
+            before = counter.total()
+            _import({name: node}, links, _Timings())
+            counts[f"import of {len(links):,} links"][name] = counter.total() - before
+            for depth in P95_GOAL_MS:
+                (count,) = calls_per_round([counter], partial(query, node, depth))
+                counts[f"query of depth {depth}"][name] = count
+    return dict(counts)
 
 
 def _start(stack: ExitStack, program: Sequence[str], home: Path) -> _Node:

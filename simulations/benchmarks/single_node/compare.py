@@ -18,8 +18,10 @@ asked, and as many calls of each other kind are made. `tests/measurements/realta
 makes the files of the published run.
 
 The second table compares hive's nodes with those of `--baseline`. Each program serves the same
-memories from a node of its own, with default settings. The programs take turns, so that a change in
-the machine's speed affects them alike.
+memories from a node of its own, with default settings. The programs take turns in slices of less
+than a second, so that a change in the machine's speed affects them alike. A third table has the
+Python calls of each operation, from further nodes that count them. Those hardly depend on the
+machine's load, so trust them if they disagree with a small change of a time.
 
 Only the goals marked "required" decide the exit status, and most of them need `--baseline`. A
 "target" is reported as "not reached" instead of "MISSED". No cost should exceed the baseline's by
@@ -33,19 +35,19 @@ empty cache. The HTTP figure is for 32 agents that call at once, with one write 
 includes indexing the writes.
 
 Writes: clients write over HTTP to one of two nodes of an organisation, with governance on. One
-client uses `local`, one `quorum:2`, and then 32 make each new agent's first `quorum:2` write. CPU
-time and LMDB commits are summed over both nodes until seven seconds after the last write. The goal
-for a first write is 0.5 commits.
+client uses `local`, one `quorum:2`, and then 32 make each new agent's first `quorum:2` write. The
+programs' nodes run at the same time. CPU time and LMDB commits are summed over both nodes until
+seven seconds after the last write. The goal for a first write is 0.5 commits.
 
 Steady writes: four nodes of one organisation form a full mesh, without governance. One client
-writes `call_count` texts of 100 characters to the first, ten a second. A node's CPU time is counted
-until it has indexed them all, less what it uses when idle. The floor is the library calls that a
-receiver needs: decrypt, decode, verify one signature, commit with a sync, embed and index. It runs
-once between any two writes, so its caches are as cold as a node's. The delay lasts from the start
-of a write until the last receiver has committed it. Nodes record that time themselves, and are
-asked for it after the CPU time is read. Each program has `round_count` runs, and the table has the
-medians. The goals are relative to the baseline and to the floor. `memories_count=0` measures only
-this part, which needs no stored memories.
+writes `call_count` texts of 100 characters to the first, ten a second and five in a turn. A node's
+CPU time is counted until it has indexed them all, less what it uses when idle. The floor is the
+library calls that a receiver needs: decrypt, decode, verify one signature, commit with a sync,
+embed and index. It runs once between any two writes, so its caches are as cold as a node's. The
+delay lasts from the start of a write until the last receiver has committed it. Nodes record that
+time themselves, and are asked for it after the CPU time is read. Each program has `round_count`
+runs, and the table has the medians. The goals are relative to the baseline and to the floor.
+`memories_count=0` measures only this part, which needs no stored memories.
 
 For `--hypercore hypercore`, run `npm install --prefix hypercore hypercore@11.39.5` with Node 22 or
 newer. The help of `hive bench replication` says how it is measured.
@@ -64,7 +66,7 @@ import tempfile
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from itertools import islice
 from pathlib import Path
 from statistics import median
@@ -84,11 +86,13 @@ from ..search.recall import memories
 from ..search.side_by_side import Comparison, compare_calls
 from ..search.workload import make_workload
 from . import startup
+from .python_calls import Counts, call_lines, count_calls
 
-TURN_COUNT: Final = 25
+TURN_COUNT: Final = 15
 """Calls that one program answers before the next has its turn."""
-HTTP_CALLS_PER_CLIENT: Final = 10
-"""In each round."""
+HTTP_CALLS_PER_CLIENT: Final = 4
+"""In each turn."""
+HTTP_TURNS_PER_ROUND: Final = 3
 HTTP_CALLS_GOAL: Final = 300
 WRITER_FLOOR_GOAL: Final = 4.5
 RECEIVER_FLOOR_GOAL: Final = 2.5
@@ -151,6 +155,7 @@ class CompareReport:
     search: Comparison | None = None
     """The table of everyday calls."""
     steady_runs: Sequence[SteadyRun] = ()
+    python_calls: Counts = field(default_factory=dict)
 
     @property
     def goal_met(self) -> bool:
@@ -162,13 +167,21 @@ class CompareReport:
         rows = [{**asdict(row), "result": row.result, "is_met": row.is_met} for row in self.rows]
         search = asdict(self.search) if self.search else None
         runs = [run._asdict() for run in self.steady_runs]
-        return {"rows": rows, "search": search, "steady_runs": runs, "goal_met": self.goal_met}
+        return {
+            "rows": rows,
+            "search": search,
+            "steady_runs": runs,
+            "python_calls": self.python_calls,
+            "goal_met": self.goal_met,
+        }
 
     def text(self) -> str:
         """The tables that were measured."""
         tables = [self.search.lines()] if self.search else []
         if self.rows:
             tables.append(self._row_lines())
+        if self.python_calls:
+            tables.append(call_lines(self.python_calls))
         return "\n\n".join(map("\n".join, tables))
 
     def _row_lines(self) -> list[str]:
@@ -228,7 +241,8 @@ def measure(
     compared = programs(baseline)
     if not memories_count:
         runs = measure_steady(compared, call_count, round_count)
-        return CompareReport(steady_rows(runs), steady_runs=runs)
+        calls = count_calls(compared) if baseline else {}
+        return CompareReport(steady_rows(runs), steady_runs=runs, python_calls=calls)
     workload = make_workload(memories_count, call_count, locomo, filler)
     runs = measure_steady(compared, call_count, round_count)
     search = compare_calls(workload)
@@ -240,13 +254,14 @@ def measure(
         rates = {name: 1e6 / sum(cost) for name, cost in by_system.items()}
         name = f"{phase} writes replicated per CPU s"
         rows.append(Row(name, rates, "hypercore", ">=", replication.GOALS[phase]))
-    starts = startup.measure(round_count, baseline=baseline)
+    starts = startup.measure_times(compared, round_count)
     rows += [
         Row("`hive recall` without a node, CPU s", starts.cpu_s, "baseline", "<=", startup.GOAL),
         Row("`hive up --http`, CPU s", starts.up_cpu_s, "baseline", "<=", startup.UP_GOAL),
     ]
     rows += _write_rows(compared, 4 * call_count, client_count)
-    return CompareReport(rows + steady_rows(runs), search, runs)
+    calls = count_calls(compared) if baseline else {}
+    return CompareReport(rows + steady_rows(runs), search, runs, calls)
 
 
 def steady_rows(runs: Sequence[SteadyRun]) -> list[Row]:
@@ -290,7 +305,8 @@ def _node_rows(
     round_count: int,
 ) -> list[Row]:
     http_count = client_count * HTTP_CALLS_PER_CLIENT
-    extra_count = call_count + (1 + round_count) * http_count
+    turn_count = HTTP_TURNS_PER_ROUND * round_count
+    extra_count = call_count + (1 + turn_count) * http_count
     texts, asked = memories(memories_count + extra_count, extra_count)
     unwritten, queries = iter(texts[memories_count:]), iter(asked)
     with ExitStack() as stack:
@@ -308,7 +324,7 @@ def _node_rows(
 
         recall = median_samples(nodes, CALLS["MCP recall"], list(islice(queries, call_count)))
         write = median_samples(nodes, CALLS["MCP write"], list(islice(unwritten, call_count)))
-        http_ms = http_cpu_ms(nodes, client_count, round_count, queries, unwritten)
+        http_ms = http_cpu_ms(nodes, client_count, turn_count, queries, unwritten)
         rounds = [
             {name: handshake_s(program, folder / name)[0] for name, program in compared.items()}
             for _ in range(round_count)
@@ -341,17 +357,17 @@ def median_samples(
 def http_cpu_ms(
     nodes: Mapping[str, ServingNode],
     client_count: int,
-    round_count: int,
+    turn_count: int,
     queries: Iterator[str],
     texts: Iterator[str],
 ) -> dict[str, float]:
-    """Each node's median CPU time per call. Each client is an agent; a first round warms up."""
+    """Each node's median CPU time per call. Each client is an agent; a first turn warms up."""
     count, used_ms = client_count * HTTP_CALLS_PER_CLIENT, defaultdict[str, list[float]](list)
     tokens = {
         name: [node.new_token(f"client-{n}") for n in range(client_count)]
         for name, node in nodes.items()
     }
-    for _ in range(1 + round_count):
+    for _ in range(1 + turn_count):
         calls = list(islice(queries, count)), list(islice(texts, count))
         for name, node in nodes.items():
             used_ms[name].append(1_000 * node.http_cpu_s(tokens[name], *calls) / count)

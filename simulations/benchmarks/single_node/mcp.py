@@ -3,14 +3,15 @@
 It counts characters over stdio: the compact JSON of `tools/list`, and the text of results. The ten
 hits are 40-character memories. The largest result is the longest of a recall, a list and a graph
 query with `limit` 1,000, and a `memory_get`, over 40 memories of 60 kB and 500 links. With
-`--baseline`, the two programs start in turn, and the medians count.
+`--baseline`, the two programs start in turn, and the medians count. A further start counts their
+Python calls.
 """
 
 from __future__ import annotations
 
 import tempfile
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from statistics import median
 from typing import Any, Final
@@ -18,8 +19,10 @@ from typing import Any, Final
 from hive.client.client import connect
 from hive.server.mcp.fitting import to_json
 
+from ..fixtures.call_counter import CallCounter
 from ..fixtures.mcp_host import connected, handshake_s
 from ..fixtures.program import BASELINE_GOAL, init_home, programs, run
+from .python_calls import Counts, call_lines
 
 LEAN_GOALS: Final = {"definitions": 6_900, "ten_hits": 1_600, "largest": 20_000}
 PARTS: Final = (
@@ -45,6 +48,7 @@ class McpReport:
     handshake_s: dict[str, float]
     """By program: the median time from its launch to its answer to `tools/list`."""
     handshake_cpu_s: dict[str, float]
+    python_calls: Counts = field(default_factory=dict)
 
     @property
     def ratio(self) -> float | None:
@@ -72,7 +76,7 @@ class McpReport:
             for name, used in self.handshake_s.items()
         ]
         ratio = [f"CPU ratio {self.ratio:.2f} (goal {BASELINE_GOAL})"] if self.ratio else []
-        return "\n".join(lines + ratio)
+        return "\n".join(lines + ratio + call_lines(self.python_calls))
 
 
 def measure(round_count: int = 7, *, baseline: Path | None = None) -> McpReport:
@@ -90,14 +94,23 @@ def measure(round_count: int = 7, *, baseline: Path | None = None) -> McpReport:
                 {name: handshake_s(compared[name], homes[name]) for name in compared}
                 for _ in range(round_count)
             ]
+            calls: Counts = {}
+            if baseline:
+                calls["handshake"] = {name: _calls(compared[name], homes[name]) for name in homes}
             characters = _characters(compared["hive"], homes["hive"])
         finally:
             for name in started:
                 run(compared[name], homes[name], "down")
-    times = (
+    wall_s, cpu_s = (
         {name: median(each[name][at] for each in rounds) for name in compared} for at in (0, 1)
     )
-    return McpReport(characters, *times)
+    return McpReport(characters, wall_s, cpu_s, calls)
+
+
+def _calls(program: Sequence[str], home: Path) -> int:
+    counter = CallCounter(program, home.with_suffix(".calls"))
+    handshake_s(counter.program, home)
+    return counter.total()
 
 
 def _characters(program: Sequence[str], home: Path) -> dict[str, dict[str, int]]:

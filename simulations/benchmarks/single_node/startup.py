@@ -1,22 +1,21 @@
 """CPU time of `recall`, `list` and `remember` without a node, and of `hive up --http`.
 
-Whole processes are measured, in user and system CPU time, and the programs take turns. Each uses a
-home that it created, with one memory; `remember` runs last, and adds another in each round.
-`hive up` counts until it has answered `/healthz`. FastAPI and the MCP SDK are loaded by the first
-request that needs them. The goals are relative to `--baseline`.
-`hive --version` shows what starting Python and the command line costs.
+Whole processes are measured, in user and system CPU time. The programs take turns five times a
+second. Each uses a home that it created, with one memory; `remember` runs last, and adds another in
+each round. `hive up` counts until it has answered `/healthz`. FastAPI and the MCP SDK are loaded by
+the first request that needs them. The goals are relative to `--baseline`, which also adds the
+Python calls. `hive --version` shows what starting Python and the command line costs.
 """
 
 from __future__ import annotations
 
 import http.client
 import itertools
-import resource
-import subprocess
 import tempfile
-from collections.abc import Sequence
-from contextlib import closing
-from dataclasses import dataclass, field
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import Final
@@ -24,7 +23,9 @@ from typing import Final
 from hive.errors import StateError
 from hive.testbed.loopback import free_addresses
 
-from ..fixtures.program import cpu_s, environment, init_home, programs, run
+from ..fixtures.program import cpu_s, init_home, programs, run
+from ..fixtures.turns import Finished, run_in_turns, started, take_turns, text_of
+from .python_calls import Counts, call_lines, count_calls
 
 GOAL: Final = 1.0
 """A command must cost no more than the baseline's."""
@@ -32,6 +33,8 @@ UP_GOAL: Final = 1.1
 """A node must start no slower than the baseline's. The tenth allows for noise."""
 MEMORY: Final = "Water boils at 100 degrees"
 _SAMPLES: Final = itertools.count()
+
+Programs = Mapping[str, Sequence[str]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +51,7 @@ class StartupReport:
     """A whole `hive remember` process."""
     version_cpu_s: dict[str, float] = field(default_factory=dict)
     """`hive --version`, which opens no home. It has no goal."""
+    python_calls: Counts = field(default_factory=dict)
 
     def _rows(self) -> list[tuple[str, dict[str, float], float]]:
         """Each command, with its times and its goal."""
@@ -78,6 +82,7 @@ class StartupReport:
             "list": _figures(self.list_cpu_s, GOAL),
             "remember": _figures(self.remember_cpu_s, GOAL),
             "version": {"cpu_s": self.version_cpu_s},
+            "python_calls": self.python_calls,
             "goal_met": None if self.ratio is None else self.goal_met,
         }
 
@@ -91,7 +96,7 @@ class StartupReport:
         lines += _lines("hive --version", self.version_cpu_s)
         if self.ratio is None:
             lines.append("The goals were not checked: they need --baseline.")
-        return "\n".join(lines)
+        return "\n".join(lines + call_lines(self.python_calls))
 
 
 def _lines(command: str, times: dict[str, float]) -> list[str]:
@@ -107,78 +112,91 @@ def _ratio(times: dict[str, float]) -> float | None:
 
 
 def measure(round_count: int = 9, *, baseline: Path | None = None) -> StartupReport:
-    """The programs take turns, each in a home of its own with one indexed memory."""
     compared = programs(baseline)
-    with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
+    report = measure_times(compared, round_count)
+    calls = count_calls(compared, with_nodes=False) if baseline else {}
+    return replace(report, python_calls=calls)
+
+
+def measure_times(compared: Programs, round_count: int) -> StartupReport:
+    """The programs take turns, each in a home of its own with one indexed memory."""
+    with tempfile.TemporaryDirectory(prefix="hive-bench-") as temporary:
+        folder = Path(temporary)
         for name, program in compared.items():
-            init_home(program, Path(folder, name))
-            run(program, Path(folder, name), "remember", MEMORY)
-        medians = []
-        for timed in (_recall_s, _up_s, _list_s, _remember_s, _version_s):
-            rounds = [
-                {name: timed(program, Path(folder, name)) for name, program in compared.items()}
-                for _ in range(1 + round_count)
-            ]
-            medians.append({name: median(each[name] for each in rounds[1:]) for name in compared})
-    return StartupReport(*medians)
+            init_home(program, folder / name)
+            run(program, folder / name, "remember", MEMORY)
+
+        def medians(timed: Callable[[Programs, Path], dict[str, float]]) -> dict[str, float]:
+            rounds = [timed(compared, folder) for _ in range(1 + round_count)]
+            return {name: median(each[name] for each in rounds[1:]) for name in compared}
+
+        return StartupReport(
+            cpu_s=medians(partial(_read_s, ("recall", "boil"))),
+            up_cpu_s=medians(_up_s),
+            list_cpu_s=medians(partial(_read_s, ("list",))),
+            remember_cpu_s=medians(_remember_s),
+            version_cpu_s=medians(_version_s),
+        )
 
 
-def _up_s(program: Sequence[str], home: Path) -> float:
-    address, log = free_addresses(1)[0], home.with_suffix(".log")
-    command = [*program, "up", "--http", address, "--home", str(home)]
-    with (
-        log.open("wb") as errors,
-        subprocess.Popen(
-            command,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=errors,
-            env=environment() | {"HIVE_UDP_PORT": "0", "HIVE_TLS_PORT": "0"},
-        ) as node,
-    ):
-        try:
-            if not (node.stdout and node.stdout.readline()):
-                reason = log.read_text(encoding="utf-8").strip()
-                raise StateError(f"`{program[0]} up --http` did not start: {reason}")
-            with closing(http.client.HTTPConnection(address, timeout=60)) as probe:
+def _up_s(compared: Programs, folder: Path) -> dict[str, float]:
+    addresses = dict(zip(compared, free_addresses(len(compared)), strict=True))
+    used_s = {}
+    with ExitStack() as stack:
+        outputs = {name: stack.enter_context(tempfile.TemporaryFile()) for name in compared}
+        errors = {name: stack.enter_context(tempfile.TemporaryFile()) for name in compared}
+        nodes = {}
+        for name, program in compared.items():
+            command = ["env", "HIVE_UDP_PORT=0", "HIVE_TLS_PORT=0", *program, "up"]
+            command += ["--http", addresses[name], "--home", str(folder / name)]
+            nodes[name] = stack.enter_context(started(command, outputs[name], errors[name]))
+
+        def is_up(name: str) -> bool:
+            program = compared[name][0]
+            if nodes[name].poll() is not None:
+                reason = text_of(errors[name]).strip()
+                raise StateError(f"`{program} up --http` did not start: {reason}")
+            if not text_of(outputs[name]):
+                return False
+            with closing(http.client.HTTPConnection(addresses[name], timeout=60)) as probe:
                 probe.request("GET", "/healthz")
                 if (status := probe.getresponse().status) != 200:
-                    raise StateError(f"{program[0]} answered /healthz with {status}")
-            return cpu_s(node.pid)
-        finally:
-            node.terminate()
-            node.communicate()
+                    raise StateError(f"{program} answered /healthz with {status}")
+            used_s[name] = cpu_s(nodes[name].pid)
+            nodes[name].terminate()
+            nodes[name].wait()
+            return True
+
+        take_turns(nodes, is_up)
+    return used_s
 
 
-def _recall_s(program: Sequence[str], home: Path) -> float:
-    return _read_s(program, home, "recall", "boil")
+def _read_s(arguments: Sequence[str], compared: Programs, folder: Path) -> dict[str, float]:
+    finished = _run(arguments, compared, folder)
+    for name, (output, _) in finished.items():
+        if MEMORY not in output:
+            message = f"{compared[name][0]} did not {arguments[0]} the memory"
+            raise StateError(message, hint="is it a hive program?")
+    return _cpu_s(finished)
 
 
-def _list_s(program: Sequence[str], home: Path) -> float:
-    return _read_s(program, home, "list")
-
-
-def _read_s(program: Sequence[str], home: Path, command: str, *arguments: str) -> float:
-    before_s = _children_cpu_s()
-    if MEMORY not in run(program, home, command, *arguments):
-        message = f"{program[0]} did not {command} the memory"
-        raise StateError(message, hint="is it a hive program?")
-    return _children_cpu_s() - before_s
-
-
-def _remember_s(program: Sequence[str], home: Path) -> float:
+def _remember_s(compared: Programs, folder: Path) -> dict[str, float]:
     """Each text is new, so that every round stores a memory."""
-    before_s = _children_cpu_s()
-    run(program, home, "remember", f"Ice melted in sample {next(_SAMPLES)}")
-    return _children_cpu_s() - before_s
+    return _cpu_s(_run(("remember", f"Ice melted in sample {next(_SAMPLES)}"), compared, folder))
 
 
-def _version_s(program: Sequence[str], home: Path) -> float:
-    before_s = _children_cpu_s()
-    subprocess.run([*program, "--version"], check=True, capture_output=True, env=environment())
-    return _children_cpu_s() - before_s
+def _version_s(compared: Programs, folder: Path) -> dict[str, float]:
+    return _cpu_s(run_in_turns({name: [*each, "--version"] for name, each in compared.items()}))
 
 
-def _children_cpu_s() -> float:
-    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return usage.ru_utime + usage.ru_stime
+def _run(arguments: Sequence[str], compared: Programs, folder: Path) -> dict[str, Finished]:
+    return run_in_turns(
+        {
+            name: [*program, *arguments, "--home", str(folder / name)]
+            for name, program in compared.items()
+        }
+    )
+
+
+def _cpu_s(finished: Mapping[str, Finished]) -> dict[str, float]:
+    return {name: each.cpu_s for name, each in finished.items()}
