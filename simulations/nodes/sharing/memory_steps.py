@@ -100,8 +100,12 @@ class MemorySteps:
             self._model.has_concurrent_edits = True
             self._session.report.counts["concurrent edits"] += 1
             memory.published.clear()
+        shared = self._model.certain_share(replica, memory.project)
+        may_be_private = shared not in memory.published  # as when the sharing machine lacked it
         updated = await host.call("update", id=id, text=step.text_about(memory.subject))
         self._record(step, memory, updated)
+        if shared and may_be_private and not self._model.audiences[updated["namespace"]]:
+            del memory.published[shared]  # an update does not share a private memory
         memory.updated_in[memory.values[-1]] = updated["namespace"]
         return True
 

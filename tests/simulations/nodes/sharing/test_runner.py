@@ -178,6 +178,12 @@ FOUND = {
         acme-2 host-store project=shop
         acme-1 project-publish project=shop
         acme-1 project-undo project=shop""",
+    "a memory that the sharing machine lacked is updated, and stays private": """
+        acme-2 partition
+        acme-2 host-store project=shop
+        acme-1 project-publish project=shop
+        acme-1 settle
+        acme-2 host-update of=2""",
     "a stop is lost with the disk": STOPPED_AND_RESTORED,
     "a restored machine stops a project that was shared in two namespaces": """
         acme-1 host-store project=shop
