@@ -12,6 +12,7 @@ from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.node.network.links import Links
 from hive.node.runtime.write_group import AGE_US_MAX, AGE_US_MIN, NEXT_CALL_US, WriteGroup
 from hive.protocol.messages import Deltas, Push, Records
+from hive.protocol.ports import PutDelta, PutRun
 from hive.wire.schema import label_of_untrusted
 from simulations.nodes.disk import _Store
 from simulations.nodes.retirements.templates import set_policy
@@ -43,12 +44,14 @@ def in_federation(in_world):
 
 @pytest.fixture
 def counts(monkeypatch):
-    """Commits by node, and the frames of deltas and of records by receiver."""
+    """Commits of deltas by node, and the frames of deltas and of records by receiver."""
     counts = Counter()
     commit, send = _Store._commit_queued, Links.send
 
     def counted_commit(store):
-        counts["commits", store._home.path.name] += 1
+        writes = [write for batch, _ in store._queued for write in batch]
+        has_deltas = any(isinstance(write, PutDelta | PutRun) for write in writes)
+        counts["commits", store._home.path.name] += has_deltas
         commit(store)
 
     def counted_send(links, receiver, payload, *rest):
