@@ -220,11 +220,10 @@ OPTION_ADVICE: Final = {
         ),
     },
     "up": {
-        "--listen --port --host --bind --address -p": (
-            "Set `listen`, `udp_port` and `tls_port` in config.toml in the home. For a new home, "
-            "use `hive init --listen HOST:PORT`. For the HTTP API, use `--http HOST:PORT`."
+        "--port --host --bind --address -p": (
+            "Use `--listen HOST:PORT` for peers, or `--http HOST:PORT` for the HTTP API."
         ),
-        "--advertise": "Set `advertise` in config.toml in the home.",
+        "--advertise": "Use `--set advertise=HOST`.",
         "--config": _CONFIG,
         "--foreground": "Leave it out: that is the default.",
     },

@@ -66,9 +66,8 @@ forget abcdef --dry => `--dry-run`
 forget pump => `hive forget --contains pump`
 update abcdef --text new => Give TEXT without --text
 backup -o there => Give DIRECTORY without -o
-up --listen 127.0.0.1:1 => `listen`, `udp_port` and `tls_port` in config.toml
-up --port 1 => `listen`, `udp_port` and `tls_port` in config.toml
-up --advertise here => `advertise` in config.toml
+up --port 1 => `--listen HOST:PORT`
+up --advertise here => `--set advertise=HOST`
 up -d => `--detach`
 up --daemon => `--detach`
 up --http 8080 => such as 127.0.0.1:7440
