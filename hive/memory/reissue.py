@@ -179,7 +179,7 @@ def _marker(origin: Origin) -> DeltaId:
 
 def _body(original: Delta, current_id: CurrentId) -> Body:
     body = parse_body_untrusted(original.header.kind, original.body)
-    salt = digest("hive/restored-salt", body.salt)  # as secret as the original's
+    salt: bytes = digest("hive/restored-salt", body.salt)  # as secret as the original's
     if content := content_of(body):
         content = replace(
             content,

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.support.cli.shell import Laptop
 
 
@@ -28,8 +30,9 @@ def test_errors_have_a_hint_and_leave_stdout_to_data(empty: Laptop) -> None:
 
 
 def test_join_refuses_an_existing_home_before_any_passphrase_notice(
-    laptop: Laptop, tmp_path: Path
+    laptop: Laptop, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("cli.start.standby.has_joined", lambda *_: False)  # another federation's
     (tmp_path / "invite").touch()
     done = laptop.type("join", str(tmp_path / "invite"))
     assert done.stderr.startswith(f"error: {laptop.home} is already a hive home")

@@ -27,6 +27,9 @@ NOT_BY_STEPS = {"store_full", "store_failed"}
 NEVER_SIGNED = {"log_ahead", "parent_ahead", "log_handed_over", "replication_lag"}
 """Refusals made by authoring, before any ingress step."""
 
+OWN_WRITES_ONLY = {"policy_unreadable"}
+"""No peer's write gets it. tests/api/policy/test_unreadable_policy.py has its cases."""
+
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
 def test_attack_is_refused_for_its_reason(case: Case) -> None:
@@ -41,7 +44,7 @@ def test_an_attack_succeeds_when_its_check_is_removed(case: Case) -> None:
 
 
 def test_every_reason_has_a_case() -> None:
-    covered = {case.code for case in CASES} | NOT_BY_STEPS | NEVER_SIGNED
+    covered = {case.code for case in CASES} | NOT_BY_STEPS | NEVER_SIGNED | OWN_WRITES_ONLY
     assert covered == set(refusals.REASONS)
 
 
