@@ -23,14 +23,12 @@ Each table below is filled from the [saved output](../../simulations/results/fig
 To size a federation, see [Plan capacity](../operate/capacity.md). [Limits](../reference/limits.md#performance) lists the known weaknesses.
 
 All nodes and clients shared two cores of an AMD EPYC, with Linux and CPython 3.14. The speed of this virtual machine varies by up to a factor of two,
-so compare times only within a row. Counts and simulated latencies do not depend on the host.
-
-A column of an earlier release, such as "0.13", repeats the column on its left for that release, on the same Python. A benchmark with `--baseline` takes turns between the two.
-For the others, `tests/measurements/beside_release.py` ran the command in both checkouts."""  # noqa: E501
+so compare times only within one run. On a "busy host", other jobs ran at the same time. Counts and simulated latencies do not depend on the host.
+The benchmarks also differ in their texts, questions and namespaces, so one call can have different costs in two tables."""  # noqa: E501
 
 REQUIRED_KEYS = {"section", "command", "commit", "host", "source"}
 CELL_KEYS = {"columns", "rows"}
-OPTIONAL_KEYS = {"each", "remark", "headline", "comparison", "beside"}
+OPTIONAL_KEYS = {"each", "remark", "headline", "comparison", "in_readme"}
 PLACEHOLDER = re.compile(r"\{(?P<expression>.+?)(?::(?P<format>[,.\d]*[f%]?))?\}")
 
 Values = Mapping[str, Any]
@@ -45,7 +43,7 @@ class Table(NamedTuple):
     rows: list[tuple[str, ...]]
     remark: str
     headline_rows: list[tuple[str, ...]]
-    is_comparison: bool
+    is_in_readme: bool
 
 
 def load(folder: Path = RESULTS) -> list[Table]:
@@ -79,8 +77,8 @@ def _check(table: Values) -> None:
         raise ValueError(f"{table['commit']!r} is not a commit hash")
     if any(len(row) != len(table["columns"]) for row in table.get("rows", ())):
         raise ValueError("a row does not have one cell for each column")
-    if any(len(row) != 3 or not all(row) for row in table.get("headline", ())):
-        raise ValueError("a headline needs a peer or a floor beside hive's figure")
+    if any(len(row) != 2 or not all(row) for row in table.get("headline", ())):
+        raise ValueError("a headline needs a measurement and its result")
     for _label, *cells in (*table.get("rows", ()), *table.get("headline", ())):
         for cell in cells:
             if re.search(r"\d", PLACEHOLDER.sub("", cell)):
@@ -98,8 +96,6 @@ def _values(table: Values, folder: Path) -> Values:
 def _fill(table: Values, values: Values) -> Table:
     if "comparison" in table:
         columns, *rows = _comparison(_evaluate(table["comparison"], values))
-    elif "beside" in table:
-        columns, *rows = _beside_release(table, values)
     else:
         columns, *rows = _declared(table, values)
     return Table(
@@ -109,7 +105,7 @@ def _fill(table: Values, values: Values) -> Table:
         rows,
         _text(table.get("remark", ""), values),
         _headline_rows(table, values),
-        "comparison" in table,
+        table.get("in_readme", False),
     )
 
 
@@ -117,24 +113,6 @@ def _declared(table: Values, values: Values) -> list[tuple[str, ...]]:
     scopes = _evaluate(table["each"], values) if "each" in table else [values]
     rows = [tuple(_text(cell, scope) for cell in row) for scope in scopes for row in table["rows"]]
     return [tuple(_text(heading, values) for heading in table["columns"]), *rows]
-
-
-def _beside_release(table: Values, values: Values) -> list[tuple[str, ...]]:
-    """The declared table, with the last release's figure after each of this version's."""
-    (title, *headings), *rows = _declared(table, values)
-    _, *released_rows = _declared(table, _evaluate("last_release", values))
-    beside = [table["beside"]] * len(headings)
-    return [
-        (title, *_alternate(headings, beside)),
-        *(
-            (label, *_alternate(cells, released))
-            for (label, *cells), (_, *released) in zip(rows, released_rows, strict=True)
-        ),
-    ]
-
-
-def _alternate(first: Sequence[str], second: Sequence[str]) -> list[str]:
-    return [cell for pair in zip(first, second, strict=True) for cell in pair]
 
 
 def _comparison(saved: Values) -> list[tuple[str, ...]]:

@@ -612,13 +612,13 @@ def benchmarks_page() -> Iterator[str]:
 
 def _headline_table() -> str:
     rows = [row for table in _sibling("figures.py")["load"]() for row in table.headline_rows]
-    return _table(("Measurement", "hive", "Compared with"), rows)
+    return _table(("Measurement", "Result"), rows)
 
 
 def with_figures(readme: str) -> str:
     """README.md with the current tables of figures."""
     for table in _sibling("figures.py")["load"]():
-        if table.is_comparison:
+        if table.is_in_readme:
             readme = _with_table(readme, _table(table.columns, table.rows))
     return _with_table(readme, _headline_table())
 

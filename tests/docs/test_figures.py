@@ -42,18 +42,8 @@ def test_a_table_shows_the_saved_values_and_their_origin(fill):
     assert table.origin == "`hive bench latency`; slow host; commit `0123abcd`."
 
 
-def test_a_headline_shows_the_saved_value_beside_its_peer(fill):
-    table = fill(headline=[[*TABLE["rows"][0], "A peer"]])
-    assert table.headline_rows == [("Recall, p95", "10 ms", "A peer")]
-
-
-def test_the_last_releases_figure_follows_each_of_this_versions(fill, tmp_path):
-    saved = {"p50": 1, "p99": 2, "last_release": {"p50": 3, "p99": 4}}
-    (tmp_path / "saved.json").write_text(json.dumps(saved))
-    rows = [["Recall", "{p50}", "{p99}"]]
-    table = fill(beside="0.1", columns=["Call", "p50", "p99"], rows=rows)
-    assert table.columns == ("Call", "p50", "0.1", "p99", "0.1")
-    assert table.rows == [("Recall", "1", "3", "2", "4")]
+def test_a_headline_shows_the_saved_value(fill):
+    assert fill(headline=TABLE["rows"]).headline_rows == [("Recall, p95", "10 ms")]
 
 
 def test_a_comparison_marks_the_lowest_time_and_the_highest_share(fill, tmp_path):
@@ -84,11 +74,10 @@ def test_a_comparison_marks_the_lowest_time_and_the_highest_share(fill, tmp_path
         ({"more_rows": [["Hidden", ""]]}, "unknown keys: more_rows"),
         ({"rows": [["Recall"]]}, "one cell for each column"),
         ({"rows": [["Recall", "9 ms"]]}, "typed figure"),
-        ({"headline": [["Recall", "9 ms", "A peer"]]}, "typed figure"),
+        ({"headline": [["Recall", "9 ms"]]}, "typed figure"),
         ({"rows": [["Recall", "{recall.p50}"]]}, "no value for `recall.p50`"),
         ({"rows": [["Recall", "{peer}"]]}, "no value for `peer`"),
-        ({"beside": "0.1"}, "no value for `last_release`"),
-        ({"headline": TABLE["rows"]}, "a peer or a floor"),
+        ({"headline": [["Recall"]]}, "a measurement and its result"),
     ],
 )
 def test_an_invalid_table_is_refused(fill, changes, message):
@@ -113,6 +102,6 @@ def test_the_readme_has_the_current_figures():
     tables = FIGURES["load"]()
     rows = "".join(f"| {' | '.join(row)} |\n" for table in tables for row in table.headline_rows)
     assert f"|---|---|\n{rows}\n" in readme, "run: python docs/generate.py"
-    for table in filter(lambda table: table.is_comparison, tables):
+    for table in filter(lambda table: table.is_in_readme, tables):
         rows = "".join(f"| {' | '.join(row)} |\n" for row in table.rows)
         assert rows in readme, "run: python docs/generate.py"

@@ -94,7 +94,7 @@ class CurveReport:
 
 
 def chart_svg(saved: Mapping[str, Any]) -> str:
-    """Draws the output of `--json`. The baseline is dashed."""
+    """Draws the output of `--json`."""
     charts = [
         plots.Chart(
             title=title,
@@ -112,6 +112,6 @@ def _line(series: Mapping[str, Any], key: str) -> plots.Series:
     return plots.Series(
         name=series["name"],
         points=[(point["offered_per_s"], point[key]) for point in series["points"]],
-        style=plots.LINE if series["program"] == "hive" else plots.DASHED,
+        style=plots.LINE,
         colour=int(series["by_new_agents"]),
     )
