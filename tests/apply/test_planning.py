@@ -190,6 +190,26 @@ def test_a_partner_takes_no_root_key_while_its_voter_is_forged(steps, forged):
     observed = state(own="bell", root=(["acme"], 1), log={"voters": voters})
     planned = steps(file_text(root(*ORGS, threshold=2) + VOTERS), observed)
     assert unsettled(planned) == {"voters": Status.MANUAL, "root": Status.WAITING}
+    assert step_of(planned, "voters").command == "hive governance voters"
+
+
+@pytest.mark.parametrize(
+    ("fields", "command"),
+    [
+        ({"connected": False}, "hive retire bell-1#old"),
+        ({"connected": True}, ""),
+        ({"connected": False, "has_known_key": False}, "hive governance voters"),
+    ],
+)
+def test_a_restored_voter_is_told_to_retire_its_original_only_if_that_is_away(
+    steps, fields, command
+):
+    original = voter("bell-1", node="old", label="bell-1#old", **fields)
+    nodes = [node("acme-1"), node("bell-1"), node("bell-1", id="old"), node("corp-1")]
+    voters = [voter("acme-1"), original, voter("corp-1")]
+    planned = steps(file_text(VOTERS), state(own="bell", nodes=nodes, log={"voters": voters}))
+    assert unsettled(planned) == {"voters": Status.MANUAL}
+    assert step_of(planned, "voters").command == command
 
 
 @pytest.mark.parametrize(

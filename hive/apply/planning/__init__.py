@@ -99,7 +99,7 @@ def _checked(
     if record.doubts(step.subject, context.desired, own["restored_ms"]):
         risks += ("it may have been removed while this node was lost",)
     elif record.held.get(step.subject) == step.after:
-        risks += ("it held before, and was changed by hand",)
+        risks += ("it held before, and has changed since",)
     if not risks:
         return step
     change = step.subject, step.before, step.after

@@ -55,7 +55,7 @@ def _token(context: Context, subject: str, wanted: DesiredAgent) -> Step:
     if delivery and delivery.result:
         risks.append("its earlier token was revoked")
     elif f"agent {wanted.name}" not in record.issued:
-        risks.append("it gives access to an agent that was issued by hand")
+        risks.append("this home has no record that `hive apply` issued its agent")
     arguments = {"agent": wanted.name, "label": TOKEN_LABEL}
     return ready(
         subject,

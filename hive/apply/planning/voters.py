@@ -84,9 +84,23 @@ def _node_id(context: Context, label: str) -> str | Step:
         return manual(SUBJECT, f"several nodes are named {label}", f"hive retire {name}")
     is_this_node = any(node["id"] == observed.own["id"] for node in nodes)
     if is_this_node and voting and (ids != [observed.own["id"]] or not voting[0]["has_known_key"]):
+        return _other_voter(label, voting[0], active)
+    return ids[0]
+
+
+def _other_voter(label: str, voter: Row, namesakes: Sequence[Row]) -> Step:
+    """The voter has this node's name, but is not this node.
+
+    It is forged, unless the organisation has such a node. A restore into a new home leaves one.
+    """
+    if not voter["has_known_key"] or all(node["id"] != voter["node"] for node in namesakes):
         text = f"the voter {label} has another id or key than this node"
         return manual(SUBJECT, text, "hive governance voters")
-    return ids[0]
+    text = f"the voter is {voter['label']}, another node with this name"
+    if voter["connected"]:
+        return manual(SUBJECT, f"{text}, and it is running: apply the file there")
+    command = f"hive retire {voter['label']}"
+    return manual(SUBJECT, f"{text}: if it is lost for good, move its vote here", command)
 
 
 def _command(desired: Desired, log: Row, action: str) -> str:
