@@ -46,7 +46,8 @@ def check_settings(session: Session, settings: Mapping[str, Any]) -> None:
 
     home = Home(session.home)
     if settings:
-        config.NodeConfig(**config.stated(home.config_file if home.exists else None) | settings)
+        stated = config.stated(home.config_file if home.exists else None)
+        config.NodeConfig(**{**stated, **settings})
 
 
 def save_settings(session: Session, settings: Mapping[str, Any]) -> bool:

@@ -164,11 +164,13 @@ def _with_private_file(desired: Desired, top: Value, text: str) -> Desired:
     for name, value in found["members"].named(lambda name: _require_member(name, members)).items():
         value.table(_OWN_KEYS)
         member = members[name]
-        listed = {"nodes": member.nodes, "agents": member.agents}
+        listed = {
+            "nodes": {node.name for node in member.nodes},
+            "agents": {agent.name for agent in member.agents},
+        }
         for key in _OWN_KEYS:
-            taken = {each.name for each in listed[key]}
             for own_name, entry in value.get(key, {}).named(str).items():
-                if own_name in taken:
+                if own_name in listed[key]:
                     raise entry.line.error(f"`{entry.key}` is in both files", "remove one")
         members[name] = _with_nodes_and_agents(member, value)
     version = Version(found["revision"].integer(1, REVISION_MAX), code_of("file", text))

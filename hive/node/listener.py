@@ -175,13 +175,18 @@ class Listener:
             for carrier in carriers:
                 carrier.close()
 
+    def _log_unsaved_confirmations(self, error: HiveError | None) -> None:
+        """After the next start, the holders are asked again."""
+        if error is not None:
+            self._node.log.write("warning", "confirmations_not_saved", reason=str(error))
+
     async def leave(self) -> None:
         """Saves addresses and confirmations, transfers leadership and announces the shutdown."""
         node = self._node
         if not node.is_copy and node.store.is_in_place():
             self._save_addresses()
-            if writes := node.writes.save_confirmations():
-                node.store.submit(writes, lambda error: None)  # else the holders are asked again
+            if writes := node.facades.writes.save_confirmations():
+                node.store.submit(writes, self._log_unsaved_confirmations)
         if node.network.contacts():
             with trio.move_on_after(GOODBYE_S):
                 if node.governance.is_leader:

@@ -62,9 +62,9 @@ def test_every_ingress_is_made_with_all_steps(shipped) -> None:
     """Threat (insider or accident): A setting or patch skips an ingress check.
     Defence: No such setting exists, and a test scans the source.
     """
-    # In hive/graph, `steps` are those of a traversal, unless the file names an ingress or a peer.
-    graph = [s for s in shipped if s.name.startswith("hive/graph/")]
-    exempt = {s.name for s in graph if "Ingress" not in s.text and "Peer" not in s.text}
+    # There, `steps` are those of a traversal or a plan, unless the file names an ingress or a peer.
+    others = [s for s in shipped if s.name.startswith(("hive/graph/", "hive/apply/"))]
+    exempt = {s.name for s in others if "Ingress" not in s.text and "Peer" not in s.text}
     scanned = [s for s in shipped if s.name not in exempt]
     weak = [place.partition(":")[0] for s in scanned for place in weak_ingresses(s)]
     assert weak == [EARLY_FORGETS]

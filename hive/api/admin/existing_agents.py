@@ -8,7 +8,8 @@ from typing import Any
 import trio
 
 from hive.api.admin.agents import agent_view, wanted_rights
-from hive.custody.file import FILE, custody_of
+from hive.custody.file import custody_of
+from hive.custody.location import FILE
 from hive.errors import StateError
 from hive.node.credentials.public_key import parse_public_key
 from hive.node.home import AGENT_PREFIX

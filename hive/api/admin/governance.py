@@ -311,11 +311,11 @@ async def governance_draft(
     """Draft a charter for the root's holders. It is signed if this node holds a root key."""
     if action == RESET:
         await _prepare_reset(call)
-    draft = partial(signing.run, draft_charter, call.node, action, voters, faults, issuers)
-    file = await draft()
+    draft = partial(draft_charter, call.node, action, voters, faults, issuers)
+    file = await signing.run(draft)
     if is_in_force(call.node, file.signed.charter):
         await read_index(call.node)  # this node may lack a later change
-        file = await draft()
+        file = await signing.run(draft)
     for name in voters:
         if others := unchosen_namesakes(call.node, name, file.signed.charter.voters):
             call.warnings.append(also_fits(name, others))
@@ -357,13 +357,14 @@ async def governance_apply(call: Call, charter: Encoded) -> Position:
     """Put a fully signed charter into effect, unless the log has its terms already."""
     signed = CharterFile.read(charter.encode(errors="replace")).signed
     verify_charter(signed, call.node.trust)
-    node, charter = call.node, signed.charter
+    node = call.node
+    terms = signed.charter
     # The second comparison follows a catch-up, because this node may lack a later change.
-    if is_in_force(node, charter) and await _is_available(call) and is_in_force(node, charter):
+    if is_in_force(node, terms) and await _is_available(call) and is_in_force(node, terms):
         index = node.governance.status().target.index
-        return {"generation": charter.generation, "index": index, "changed": False}
+        return {"generation": terms.generation, "index": index, "changed": False}
     index = await decide(node, SubmitCharter(signed.to_body()))
-    return {"generation": charter.generation, "index": index, "changed": True}
+    return {"generation": terms.generation, "index": index, "changed": True}
 
 
 @operation(cost=Cost.ANSWER)

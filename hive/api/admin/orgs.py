@@ -346,8 +346,8 @@ async def org_holders(
         try:
             return await open_request(node, request, collect=collect)
         except StateError:
-            root = ledger.founded.root  # another holder may have just completed this change
-            if root.id == request.root or not is_satisfied(request, root.record):
+            present = ledger.founded.root  # another holder may have just completed this change
+            if present.id == request.root or not is_satisfied(request, present.record):
                 raise
             return _in_force(node, request)
     pending, _ = await pending_requests(node, "")

@@ -88,9 +88,9 @@ def _change(context: Context, subject: str, policy: Policy, active: Row | None) 
         nodes = prepared[0]["waiting_for"]
         return waiting_for(subject, nodes, "confirm") if nodes else waiting(subject, "activating")
     pending = [each for each in equal if each["state"] == "pending"]
-    for action in pending:
-        if any(vote["by"] == own and not vote["approves"] for vote in action["votes"]):
-            command = f"hive policy pending {action['id'][:12]}"
+    for proposal in pending:
+        if any(vote["by"] == own and not vote["approves"] for vote in proposal["votes"]):
+            command = f"hive policy pending {proposal['id'][:12]}"
             return manual(subject, "this organisation rejected it", command)
     lacking = [action for action in pending if own in _lacking_approvers(action)]
     if pending and not lacking:
