@@ -112,7 +112,8 @@ class Dialogue:
             case _:
                 state = self._begin(session, message.namespace)
                 if state is None:
-                    return []
+                    is_opening = isinstance(message, Slots | Heads | Buckets)
+                    return [self._heads.refusal(session)] if is_opening else []
         match message:
             case Slots() | Heads():
                 return self._answer_heads(session, message, state, charge_work, now_us)
@@ -191,6 +192,9 @@ class Dialogue:
             case Roots():
                 return (yield from self._compare_roots(session, message, now_us))
             case Same() | WantRoots() | SkipRoots() | Slots() | Done():
+                return []
+            case Heads(namespace=""):  # the responder has refused a request
+                session.awaiting -= 1
                 return []
             case _:
                 state = session.namespaces.get(message.namespace)

@@ -109,6 +109,11 @@ class HeadsStep:
         namespace, slots = message.namespace, message.slots
         return Heads(session.id, namespace, slots, True, True, is_fetching, False, lacking)
 
+    def refusal(self, session: Session) -> Heads:
+        """The reply to the first message about a namespace that this node will not compare."""
+        session.has_refused = True
+        return self._declined(session, "")
+
     def _declined(self, session: Session, namespace: str) -> Heads:
         return Heads(session.id, namespace, NO_SLOTS, True, True, False, True, ())
 

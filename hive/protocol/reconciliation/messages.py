@@ -129,6 +129,9 @@ class Heads(Record):
 
     `is_fetching` means that the sender will fetch deltas that the receiver's heads showed.
     `is_declined` means that too many heads differ to list, so time buckets should be compared.
+
+    A reply without a namespace refuses one request. The sender may not compare that namespace with
+    the receiver, so it does not name it either.
     """
 
     session: _Session

@@ -42,7 +42,8 @@ class Session:
     `is_own` means that this node is the initiator. `awaiting` counts the replies that it still
     expects. `found` counts the fetches that the session queued. `dirty` holds the buckets still to
     compare by id, oldest first, and `window` those being compared. `inbox` queues the messages that
-    arrive while a reply is being computed.
+    arrive while a reply is being computed. `has_refused` means that the responder left out a
+    namespace which the initiator wanted to compare.
     """
 
     peer: PeerId
@@ -57,6 +58,7 @@ class Session:
     awaiting: int = 0
     messages: int = 0
     found: int = 0
+    has_refused: bool = False
     is_busy: bool = False
     is_over: bool = False
     namespaces: dict[str, Comparison] = field(default_factory=dict)

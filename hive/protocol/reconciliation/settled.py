@@ -39,6 +39,7 @@ class Settled:
         peer, roots = session.peer, (session.own_root, session.their_root)
         began_with = self._unfinished.pop(peer, roots)
         is_still = session.found == 0 and own_root == session.own_root and began_with == roots
+        is_still &= not session.has_refused  # a new policy can allow it, and change neither root
         if len(session.namespaces) >= self._config.session_namespaces_max:
             self._unfinished[peer] = roots if is_still else None
         elif is_still:

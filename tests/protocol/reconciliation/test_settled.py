@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import pytest
+
 from hive.wire.clock import SECOND_US
 from tests.protocol.reconciliation.bounds_helpers import chain
 from tests.support.protocol.reconciliation_world import Replica, World, peer
@@ -19,3 +21,23 @@ def test_permanently_different_replicas_soon_cost_100_bytes_per_probe() -> None:
     probes = [send for _, send in world.sent if send.payload[2:10] == b"rc-probe"]
     assert probes
     assert world.bytes_sent() <= 100 * len(probes)
+
+
+@pytest.mark.parametrize("log_count", [1, 80])
+def test_a_session_ends_if_the_responder_refuses_a_namespace_and_settles_nothing(log_count) -> None:
+    refused = {"acme/secret"}
+    one = Replica(peer(1), admissible=lambda _, namespace: namespace not in refused)
+    two = Replica(peer(2))
+    world = World(one, two)
+    for number in range(1, log_count + 1):
+        world.give(two, chain(number, 1, "acme/secret"))
+    world.connect()
+    world.reconcile(two, one)
+    world.run(2 * SECOND_US)
+    assert one.machine.has_fetched_from(two.id, world.now_us)
+    assert two.machine.has_fetched_from(one.id, world.now_us)
+    assert not any(b"acme/secret" in send.payload for by, send in world.sent if by == one.id)
+    refused.clear()
+    world.reconcile(two, one)
+    world.run(2 * SECOND_US)
+    assert one.digest() == two.digest()
