@@ -142,7 +142,7 @@ _FILLER: Final = click.Option(
 OPTIONS: Final = {
     "latency": [_TEXTS, _KEEP],
     "fleet": [_KEEP],
-    "postgres": [_BASELINE, _KEEP],
+    "postgres": [_KEEP],
     "quality": list(_QUESTION_SETS.values()),
     "agents": [_BASELINE],
     "compare": [_BASELINE, _HYPERCORE, _QUESTION_SETS["--locomo"], _FILLER, _TEXTS, _KEEP],

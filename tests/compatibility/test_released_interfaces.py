@@ -17,7 +17,11 @@ DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram
 # A result has this key only while there is something to warn of. The schemas promise its type.
 WARNINGS = ".warnings"
 # Deliberate breaks. The changelog and the error name what replaces each.
-REMOVED_OPTIONS = {"hive init": ("--upgraded",), "hive found propose": ("--upgraded",)}
+REMOVED_OPTIONS = {
+    "hive init": ("--upgraded",),
+    "hive found propose": ("--upgraded",),
+    "hive bench postgres": ("--baseline",),
+}
 REMOVED_ARGUMENTS = {"hive:initialise": ("upgraded",)}
 REMOVED_OPERATIONS = ("operation versions_gone",)
 UNREACHABLE_REPORTS = ("LookupReport",)  # no command printed it

@@ -12,11 +12,15 @@ Real organisations do not share a machine. So the flooding node and its agent ar
 the cores, and its home is on a RAM disk, where the system allows these. The nodes still share CPU
 caches and the kernel, and that cost is included.
 
-Then a new pair of nodes runs for this version, and one for `--baseline`. The CPU time of single
-calls on the idle nodes is measured in alternation. Each node gets private memories, and one HTTP
-client measures its capacity in recalls. Four agents offer two and five times that, and give up
-after a second. One agent offers twice the capacity while another recalls four times a second.
-Last, the partner floods while an agent recalls in a private namespace, and in the flooded one.
+Then a new pair of nodes runs, and the CPU time of single calls on an idle node is measured. The
+node gets private memories, and one HTTP client measures its capacity in recalls. Four agents offer
+two and five times that, and give up after a second. One agent offers twice the capacity while
+another recalls four times a second. Last, the partner floods while an agent recalls in a private
+namespace, and in the flooded one.
+
+`--baseline` is compared only in the calls on an idle node, where the versions take turns call by
+call. Further nodes count the Python calls of those. The other phases need the whole machine for
+seconds, so a difference between two runs of them may be noise.
 """
 
 from __future__ import annotations
@@ -38,9 +42,11 @@ from hive.client.client import Client, connect
 from hive.errors import HiveError, StateError
 from hive.node import clocks
 
+from ..fixtures.call_counter import CallCounter
 from ..fixtures.homes import COMMONS, READY_S, found_homes, running
 from ..fixtures.program import programs
-from .flood_service import IDLE_COST_GOAL, NOTES, Pair, ServiceFigures, idle_cpu_ms
+from ..single_node.python_calls import Counts, by_operation, call_lines
+from .flood_service import IDLE_COST_GOAL, NOTES, Pair, ServiceFigures, idle_calls, idle_cpu_ms
 
 RATIO_GOAL: Final = 2.0
 BATCH_COUNT: Final = 256
@@ -66,14 +72,16 @@ class FloodReport:
     """The latencies of each round."""
     flood_ms: tuple[Spans, ...]
     service: dict[str, ServiceFigures] = field(default_factory=dict)
-    """Recalls and overload, for `hive` and any `baseline`."""
+    """Recalls and overload, under the key `hive`."""
+    baseline_idle_cpu_ms: dict[str, float] = field(default_factory=dict)
+    python_calls: Counts = field(default_factory=dict)
 
     @property
     def idle_cost_ratio(self) -> float | None:
         """The highest CPU time of a call on an idle node, relative to the baseline."""
-        if "baseline" not in self.service:
+        baseline_ms = self.baseline_idle_cpu_ms
+        if not baseline_ms:
             return None
-        baseline_ms = self.service["baseline"].idle_cpu_ms
         return max(ms / baseline_ms[name] for name, ms in self.service["hive"].idle_cpu_ms.items())
 
     @property
@@ -107,7 +115,9 @@ class FloodReport:
             "quiet_ms": [each._asdict() for each in self.quiet_ms],
             "flood_ms": [each._asdict() for each in self.flood_ms],
             "service": {version: asdict(figures) for version, figures in self.service.items()},
+            "baseline_idle_cpu_ms": self.baseline_idle_cpu_ms,
             "idle_cost_ratio": self.idle_cost_ratio,
+            "python_calls": self.python_calls,
             **more,
         }
 
@@ -117,7 +127,7 @@ class FloodReport:
         lines += [f"{version}:\n{figures.text()}" for version, figures in self.service.items()]
         if ratio := self.idle_cost_ratio:
             lines.append(f"idle calls x {ratio:.2f} of the baseline   goal <= {IDLE_COST_GOAL}")
-        return "\n".join(lines)
+        return "\n".join(lines + call_lines(self.python_calls))
 
     def _writes_text(self) -> str:
         return (
@@ -144,17 +154,26 @@ def measure(
     phase_s: int = 8,
     baseline: Path | None = None,
 ) -> FloodReport:
-    """Measures this version's writes, and then each version's recalls."""
+    """Measures this version's writes and recalls, and each version's calls on an idle node."""
     versions = programs(baseline)
     writes = _measure_writes(writes_count, rounds_count)
     with ExitStack() as stack:
         pairs = {version: _start_pair(stack, program) for version, program in versions.items()}
         costs = idle_cpu_ms(pairs, writes_count)
-        service = {
-            version: _measure_service(pair, costs[version], memories_count, phase_s)
-            for version, pair in pairs.items()
-        }
-    return replace(writes, service=service)
+        if baseline:
+            pairs["baseline"].stack.close()
+        service = _measure_service(pairs["hive"], costs["hive"], memories_count, phase_s)
+    report = replace(writes, service={"hive": service})
+    if not baseline:
+        return report
+    counts = by_operation({version: _count_calls(program) for version, program in versions.items()})
+    return replace(report, baseline_idle_cpu_ms=costs["baseline"], python_calls=counts)
+
+
+def _count_calls(program: Sequence[str]) -> dict[str, int]:
+    with _folder() as folder, ExitStack() as stack:
+        counter = CallCounter(program, folder / "calls")
+        return idle_calls(_start_pair(stack, counter.program), counter)
 
 
 def _start_pair(stack: ExitStack, program: Sequence[str]) -> Pair:
@@ -169,15 +188,13 @@ def _start_pair(stack: ExitStack, program: Sequence[str]) -> Pair:
 def _measure_service(
     pair: Pair, costs_ms: dict[str, float], memories_count: int, phase_s: int
 ) -> ServiceFigures:
-    """Stops the pair at the end, so that its backlog takes no time from the next version."""
-    with pair.stack:
-        pair.fill(memories_count)
-        idle_ms = pair.median_recall_ms(NOTES, phase_s / 4)
-        overload = trio.run(pair.overload, phase_s)
-        with _flooding(pair.partner, _halves()[1]):
-            _await(lambda: _stored(pair.client) > 0, "replicate the flood")
-            private_ms = pair.median_recall_ms(NOTES, phase_s / 2)
-            shared_ms = pair.median_recall_ms(COMMONS, phase_s / 2)
+    pair.fill(memories_count)
+    idle_ms = pair.median_recall_ms(NOTES, phase_s / 4)
+    overload = trio.run(pair.overload, phase_s)
+    with _flooding(pair.partner, _halves()[1]):
+        _await(lambda: _stored(pair.client) > 0, "replicate the flood")
+        private_ms = pair.median_recall_ms(NOTES, phase_s / 2)
+        shared_ms = pair.median_recall_ms(COMMONS, phase_s / 2)
     return ServiceFigures(costs_ms, overload, idle_ms, private_ms, shared_ms)
 
 

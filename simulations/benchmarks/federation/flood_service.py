@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass
+from functools import partial
 from itertools import count
 from pathlib import Path
 from statistics import median
@@ -20,9 +21,11 @@ from hive.errors import StateError
 from hive.testbed.any_release import connect_any_release
 from hive.testbed.docstrings import docstrings
 
+from ..fixtures.call_counter import CallCounter
 from ..fixtures.homes import found_homes
 from ..fixtures.program import cpu_s, run
 from ..fixtures.recall_load import RecallLoad
+from ..single_node.python_calls import calls_per_round
 
 ANSWERED_GOAL: Final = 0.7
 QUIET_GOAL: Final = 5.0
@@ -54,7 +57,7 @@ class Overload:
 
 @dataclass(frozen=True, slots=True)
 class ServiceFigures:
-    """The figures of one version."""
+    """The figures of this version."""
 
     idle_cpu_ms: dict[str, float]
     overload: Overload
@@ -159,6 +162,14 @@ class Pair:
             nursery.start_soon(load.offer, [busy], 2 * capacity, phase_s, TIMEOUT_S)
             beside_s = median(await load.offer([quiet], QUIET_PER_S, phase_s, TIMEOUT_S))
         return Overload(capacity, answered[2], answered[5], min(beside_s, TIMEOUT_S) / idle_s)
+
+
+def idle_calls(pair: Pair, counter: CallCounter) -> dict[str, int]:
+    """The Python calls of each call. The pair must run the counter's program."""
+    return {
+        operation: calls_per_round([counter], partial(call, pair.client))[0]
+        for operation, call in _IDLE_CALLS.items()
+    }
 
 
 def idle_cpu_ms(pairs: Mapping[str, Pair], call_count: int) -> dict[str, dict[str, float]]:

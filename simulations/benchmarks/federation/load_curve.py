@@ -44,43 +44,37 @@ class _Written(NamedTuple):
 
 
 def measure_curve(
-    programs: Mapping[str, Sequence[str]],
-    texts: Iterator[str],
-    org_count: int,
-    rates: Sequence[int],
-    step_s: int,
+    texts: Iterator[str], org_count: int, rates: Sequence[int], step_s: int
 ) -> CurveReport:
-    """Runs one federation after the other, so that each has the whole machine."""
     if max(rates) * step_s > ARRIVAL_COUNT_MAX:
         raise ConfigError(
             f"a step may have at most {ARRIVAL_COUNT_MAX:,} writes, whose arrival a node remembers",
             hint="lower rate_max or step_s",
         )
     series = []
-    for name, program in programs.items():
-        with _running(program, org_count) as federation:
-            load = _Load(federation, texts)
-            for by_new_agents in (False, True):
-                points = []
-                for rate in rates:
-                    points.append(load.offer(rate, step_s, by_new_agents=by_new_agents))
-                    say(f"{name}: {points[-1].text()}")
-                    if not points[-1].is_sustained:
-                        break
-                series.append(Series(name, by_new_agents, points))
+    with _running(org_count) as federation:
+        load = _Load(federation, texts)
+        for by_new_agents in (False, True):
+            points = []
+            for rate in rates:
+                points.append(load.offer(rate, step_s, by_new_agents=by_new_agents))
+                say(points[-1].text())
+                if not points[-1].is_sustained:
+                    break
+            series.append(Series(by_new_agents, points))
     return CurveReport(2 * org_count, step_s, series)
 
 
 @contextmanager
-def _running(program: Sequence[str], org_count: int) -> Iterator[Federation]:
+def _running(org_count: int) -> Iterator[Federation]:
     """Two nodes for each organisation, with governance."""
     with TemporaryDirectory(prefix="hive-bench-") as folder:
         orgs = tuple(f"org{number}" for number in range(org_count))
         federation = Federation(Path(folder), orgs=orgs)
         try:
             federation.found()
-            _start(federation.enrol_first_nodes(), program)
-            _start(federation.enrol_second_nodes(), program)
+            _start(federation.enrol_first_nodes())
+            _start(federation.enrol_second_nodes())
             federation.wait(is_connected, federation.members, "to connect", PATIENCE_S, POLL_S)
             enable_governance(federation, PATIENCE_S)
             yield federation
@@ -88,9 +82,9 @@ def _running(program: Sequence[str], org_count: int) -> Iterator[Federation]:
             federation.stop()
 
 
-def _start(members: Sequence[Member], program: Sequence[str]) -> None:
+def _start(members: Sequence[Member]) -> None:
     for member in members:
-        member.start(program)
+        member.start()
     for member in members:
         member.await_ready(PATIENCE_S)
 

@@ -51,15 +51,14 @@ class Point:
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """The steps of one program, by rising rate."""
+    """The steps of one kind of agent, by rising rate."""
 
-    program: str
     by_new_agents: bool
     points: Sequence[Point]
 
     @property
     def name(self) -> str:
-        return f"{self.program}, {'new' if self.by_new_agents else 'known'} agents"
+        return "new agents" if self.by_new_agents else "known agents"
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,11 +71,10 @@ class CurveReport:
 
     @property
     def goal_met(self) -> bool:
-        """Whether this version sent few copies and declared no node dead, at every rate."""
+        """Whether the nodes sent few copies and declared no node dead, at every rate."""
         return all(
             point.copies <= COPIES_GOAL and not point.death_count
             for series in self.series
-            if series.program == "hive"
             for point in series.points
         )
 

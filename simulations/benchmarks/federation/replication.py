@@ -1,7 +1,8 @@
 """CPU time of replicated writes in whole processes, beside hypercore and another hive version.
 
 A phase ends when both nodes have stored and indexed every write, so deferred work is counted. The
-systems take turns within each phase, so that a change in the machine's speed affects them alike.
+systems take turns of 50 single writes or 8 batches, so that a change in the machine's speed affects
+them alike. With `--baseline`, further nodes count the Python calls of a write and of a batch.
 
 One client writes 200-character texts to a node process, which replicates them to a second on
 loopback. The figure uses the CPU time of all three processes, and each one's share is reported. The
@@ -20,7 +21,8 @@ each writer makes single writes to a shared namespace: first as one agent, then 
 time. The total rate starts at `rate_min` and doubles after each step of `step_s` seconds, until
 `rate_max` or until the nodes fall behind. A write's delay lasts from its answer until the last node
 has committed it. CPU time is for one write on one node, with anchoring and indexing, less the idle
-load. All nodes share this machine, so they fall behind earlier than with a core each.
+load. All nodes share this machine, so they fall behind earlier than with a core each. Such a load
+cannot take turns, so it refuses `--baseline`, as `sustain_s` does.
 
 With `sustain_s`, it measures the rate of single writes that one node sustains for so long, first as
 a writer and then as a receiver. Two organisations have a node each, and `agent_count` agents write
@@ -38,18 +40,21 @@ from __future__ import annotations
 import itertools
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from statistics import fmean
 from typing import Final, NamedTuple
 
+from hive.batches import batched
 from hive.errors import ConfigError
 from hive.testbed.docstrings import docstrings
 
 from ..fixtures.pairs import HivePair, HypercorePair, Pair
 from ..fixtures.program import cpu_s, programs
+from ..single_node.python_calls import Counts, call_lines, count_replicated_writes
 from .load_curve import measure_curve
 from .load_report import CurveReport
 from .sustained_rate import SustainedReport, measure_sustained
@@ -57,6 +62,8 @@ from .sustained_rate import SustainedReport, measure_sustained
 DOCSTRING_COUNT: Final = 1_000
 TEXT_LENGTH: Final = 200
 BATCH_SIZE: Final = 64
+TURN_COUNTS: Final = {1: 50, BATCH_SIZE: 8}
+"""The writes in one turn, by their number of memories."""
 GOALS: Final = {"single": 0.5, "batched": 0.7, "batched_large_store": 0.7}
 """Writes per CPU second, relative to hypercore."""
 
@@ -75,6 +82,7 @@ class ReplicationReport:
 
     costs: dict[str, dict[str, Cost]]
     """By phase, then system."""
+    python_calls: Counts = field(default_factory=dict)
 
     def speed(self, phase: str, system: str) -> float:
         """This version's writes per CPU second, relative to a system's."""
@@ -97,7 +105,8 @@ class ReplicationReport:
             for phase, costs in self.costs.items()
         }
         is_checked = "hypercore" in self.costs["single"]
-        return {**phases, "goal_met": self.goal_met if is_checked else None}
+        goal_met = self.goal_met if is_checked else None
+        return {**phases, "python_calls": self.python_calls, "goal_met": goal_met}
 
     def text(self) -> str:
         """The report as a table."""
@@ -110,7 +119,7 @@ class ReplicationReport:
                 lines.append(f"{phase:21}{system:9}{figures}  {speed:.2f}{goal}")
         if "hypercore" not in self.costs["single"]:
             lines.append("The goals were not checked: they need --hypercore.")
-        return "\n".join(lines)
+        return "\n".join(lines + call_lines(self.python_calls))
 
 
 def measure(
@@ -139,13 +148,20 @@ def measure(
         return measure_sustained(prose(), sustain_s, agent_count, writer_rate, receiver_rate)
     if not org_count:
         counts = single_count, batch_count, round_count, memory_count
-        return measure_pair(*counts, baseline=baseline, hypercore=hypercore)
+        report = measure_pair(*counts, baseline=baseline, hypercore=hypercore)
+        calls = count_replicated_writes(programs(baseline), (1, BATCH_SIZE)) if baseline else {}
+        return replace(report, python_calls=calls)
+    if baseline:
+        raise ConfigError(
+            "a load curve needs the whole machine, so two versions cannot take turns",
+            hint="omit --baseline, or omit org_count to compare the CPU time of a write",
+        )
     if hypercore:
         raise ConfigError("hypercore has no load curve", hint="omit --hypercore or org_count")
     if not 0 < rate_min <= rate_max:
         raise ConfigError("rate_min must be between 1 and rate_max")
     rates = [rate_min * 2**step for step in range((rate_max // rate_min).bit_length())]
-    return measure_curve(programs(baseline), prose(), org_count, rates, step_s)
+    return measure_curve(prose(), org_count, rates, step_s)
 
 
 def measure_pair(
@@ -174,7 +190,7 @@ def measure_pair(
             nonlocal written
             written += count * size
             batches = [list(itertools.islice(texts, size)) for _ in range(count)]
-            return {name: _cost(pair, batches) for name, pair in pairs.items()}
+            return _costs(pairs, batches)
 
         def phase(count: int, size: int) -> dict[str, Cost]:
             write(count, size)  # warms up caches and Node's JIT compiler
@@ -196,13 +212,29 @@ def prose(length: int = TEXT_LENGTH) -> Iterator[str]:
         yield f"{number} {whole[at : at + length]}"[:length]
 
 
-def _cost(pair: Pair, batches: Sequence[Sequence[str]]) -> Cost:
-    def used_s() -> list[float]:
-        return [time.process_time(), *(cpu_s(process.pid) for process in pair.processes)]
+def _costs(pairs: Mapping[str, Pair], batches: Sequence[Sequence[str]]) -> dict[str, Cost]:
+    """A pair's time includes the work that it does during the other pairs' turns."""
+    client_s = dict.fromkeys(pairs, 0.0)
 
-    before, count = used_s(), sum(map(len, batches))
-    pair.write(batches)
-    return Cost(*(1e6 * (end - start) / count for start, end in zip(before, used_s(), strict=True)))
+    def processes_s(pair: Pair) -> list[float]:
+        return [cpu_s(process.pid) for process in pair.processes]
+
+    def take_turn(name: str, act: Callable[[], None]) -> None:
+        began_s = time.process_time()
+        act()
+        client_s[name] += time.process_time() - began_s
+
+    before_s = {name: processes_s(pair) for name, pair in pairs.items()}
+    for turn in batched(batches, TURN_COUNTS[len(batches[0])]):
+        for name, pair in pairs.items():
+            take_turn(name, partial(pair.write, turn))
+    count = sum(map(len, batches))
+    costs = {}
+    for name, pair in pairs.items():
+        take_turn(name, pair.settle)
+        used_s = [end - start for start, end in zip(before_s[name], processes_s(pair), strict=True)]
+        costs[name] = Cost(*(1e6 * seconds / count for seconds in (client_s[name], *used_s)))
+    return costs
 
 
 def _mean(costs: Sequence[Cost]) -> Cost:

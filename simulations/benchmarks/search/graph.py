@@ -8,7 +8,8 @@ A query asks for the first 100 links from each of 200 entities. SQLite has no ri
 provenance. Depth 3 is measured first, with colder caches.
 
 With `--baseline`, a node of that program takes turns with this one, for each batch and each query.
-Further nodes then count the Python calls of both, on the first 2,000 links.
+A batch then has 512 links instead of 4,096, so that a turn takes less than a second. Further nodes
+count the Python calls of both, on the first 2,000 links.
 
 Then 16 pattern queries run on a supply chain with as many links, and in Ladybug if that is
 installed. Both run in this process and return all rows, so these times exclude hive's API. Ladybug
@@ -44,6 +45,7 @@ from ..fixtures.program import cpu_s, init_home, peak_resident_bytes, programs, 
 from ..single_node.python_calls import Counts, call_lines, calls_per_round
 
 PAGE_COUNT: Final = 100
+TURN_LINK_COUNT: Final = 512
 COUNTED_LINK_COUNT: Final = 2_000
 GOAL_LINK_COUNT: Final = 100_000
 IMPORT_GOAL_S: Final = 30
@@ -237,7 +239,7 @@ def _import(
         for name, node in nodes.items():
             timings.take(name, node.pid, partial(node.client.call, operation, **arguments))
 
-    for batch in batched(arguments, BATCH_COUNT):
+    for batch in batched(arguments, TURN_LINK_COUNT if len(nodes) > 1 else BATCH_COUNT):
         call("link_many", links=batch)
     call("kg_links", count=1)  # waits for the graph index
     call("taxonomy")  # and for the search index, which reads the same rows

@@ -6,7 +6,7 @@ import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from functools import partial
 from operator import eq
 from pathlib import Path
@@ -21,12 +21,16 @@ from hive.node import clocks
 from hive.testbed.federation import COMMONS
 from hive.wire.randomness import Stream
 
+from ..fixtures.call_counter import CallCounter
 from ..fixtures.program import BASELINE_GOAL, cpu_s, heap_bytes, programs
 from ..fixtures.search_peers import LANCEDB_CUSTOMERS, SearchPeer, search_peer
 from ..fixtures.shared_store import BATCH_COUNT, CUSTOMER_COUNT, TAG_COUNT, SharedStore, repeating
+from ..single_node.python_calls import Counts, by_operation, call_lines, calls_per_round
 
-TURN_COUNT: Final = 20
-"""Calls that one system answers before the next has its turn."""
+TURN_COUNT: Final = 5
+"""Recalls that one system answers before the next has its turn."""
+SAMPLE_COUNT: Final = 20
+"""The questions of a warm-up, and of a figure that does not get all questions."""
 RESTART_COUNT: Final = 3
 EXACT_COUNT: Final = 50
 BULK_DIVISOR: Final = 50
@@ -97,6 +101,7 @@ class LargeStoreReport:
     """The figures of `hive`, and of `baseline` and `lancedb` if they took part."""
 
     systems: Mapping[str, Figures]
+    python_calls: Counts = field(default_factory=dict)
 
     @property
     def missed(self) -> list[str]:
@@ -136,7 +141,7 @@ class LargeStoreReport:
         for name, ratio in self.lancedb_ratios.items():
             verdict = "reached" if ratio <= LANCEDB_TARGET else "not reached"
             lines.append(f"{name}: {ratio:.2f} of LanceDB; target {LANCEDB_TARGET}, {verdict}")
-        return "\n".join(lines)
+        return "\n".join(lines + call_lines(self.python_calls))
 
 
 def measure_large(
@@ -148,11 +153,14 @@ def measure_large(
     *,
     calls_only: bool = False,
 ) -> LargeStoreReport:
-    """The systems take turns, so that all see the same machine load."""
+    """The systems take turns, so that all see the same machine load.
+
+    Restarts, routine jobs and the bulk write are too long for turns, so only hive's are measured.
+    """
     if file is None:
         raise ConfigError("--keep needs --texts", hint="name a file with one text on each line")
     texts = read_texts(file, count)
-    questions = draw_questions(texts[:count], TURN_COUNT + query_count)
+    questions = draw_questions(texts[:count], SAMPLE_COUNT + query_count)
     with ExitStack() as stack:
         folder = keep or Path(
             stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-"))
@@ -165,12 +173,15 @@ def measure_large(
             name: {"memories_count": store.count} for name, store in stores.items()
         }
         if not calls_only:
-            systems = _restarts(stores, questions[0][0])
+            if baseline:  # or its memory would include what filling has left
+                _restart(stores["baseline"], questions[0][0])
+                stores["baseline"].await_indexes(stores["baseline"].node)
+            systems["hive"] |= _restarts(stores["hive"], questions[0][0])
         chosen: dict[str, Chosen] = {name: {} for name in stores}
         callers = {name: _node_calls(store, chosen[name]) for name, store in stores.items()}
         if peer := stack.enter_context(search_peer(LANCEDB_CUSTOMERS, str(folder / "lancedb"))):
             callers["lancedb"] = _lancedb_calls(peer, texts[:count], questions)
-            overlaps = [peer.call("exact_overlap", text) for text, _ in questions[:TURN_COUNT]]
+            overlaps = [peer.call("exact_overlap", text) for text, _ in questions[:SAMPLE_COUNT]]
             systems["lancedb"] = {
                 "memories_count": peer.call("count"),
                 "exact_overlap": fmean(overlaps),
@@ -185,13 +196,17 @@ def measure_large(
                 systems[name]["private_mb"] = heap_bytes(store.node.pid) / 1e6
             overlaps = [_overlap(stores["hive"], text) for text, _ in questions[:EXACT_COUNT]]
             systems["hive"]["exact_overlap"] = fmean(overlaps)
+        counts: Counts = {}
         if baseline:
             systems["hive"] |= _agreements(chosen["hive"], chosen["baseline"])
-        for name, store in () if calls_only else stores.items():
-            with _writing_partner(store):
-                systems[name] |= _routine_jobs(store)
-            systems[name] |= _bulk(store)
-    return LargeStoreReport(systems)
+            by_program = {name: _count_calls(store, questions) for name, store in stores.items()}
+            counts = by_operation(by_program)
+            stores["baseline"].close()
+        if not calls_only:
+            with _writing_partner(stores["hive"]):
+                systems["hive"] |= _routine_jobs(stores["hive"])
+            systems["hive"] |= _bulk(stores["hive"])
+    return LargeStoreReport(systems, counts)
 
 
 def read_texts(file: Path, count_min: int) -> list[str]:
@@ -242,18 +257,10 @@ def _writing_partner(store: SharedStore) -> AbstractContextManager[object]:
     return repeating(store.partner, write_and_forget, 1)
 
 
-def _restarts(stores: Mapping[str, SharedStore], question: str) -> dict[str, Figures]:
-    rounds = [
-        {name: _restart(store, question) for name, store in stores.items()}
-        for _ in range(RESTART_COUNT)
-    ]
-    systems: dict[str, Figures] = {}
-    for name, store in stores.items():
-        store.await_indexes(store.node)
-        systems[name] = {"memories_count": store.count}
-        for figure in rounds[0][name]:
-            systems[name][figure] = median(found[name][figure] for found in rounds)
-    return systems
+def _restarts(store: SharedStore, question: str) -> Figures:
+    rounds = [_restart(store, question) for _ in range(RESTART_COUNT)]
+    store.await_indexes(store.node)
+    return {figure: median(found[figure] for found in rounds) for figure in rounds[0]}
 
 
 def _restart(store: SharedStore, question: str) -> Figures:
@@ -303,6 +310,27 @@ def _node_calls(store: SharedStore, chosen: Chosen) -> dict[str, Turn]:
     return {name: partial(turn, ask) for name, ask in calls.items()}
 
 
+def _count_calls(store: SharedStore, questions: Sequence[Question]) -> dict[str, int]:
+    """Restarts the node to count the Python calls of each kind of call, and again without that."""
+
+    def restart(program: Sequence[str]) -> None:
+        store.stop(store.node)
+        store.start(store.node, program)
+        store.await_indexes(store.node)
+
+    def ask(turn: Turn, number: int) -> None:
+        turn([questions[number % len(questions)]])
+
+    counts = {}
+    with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
+        counter = CallCounter(store.program, Path(folder, "calls"))
+        restart(counter.program)
+        for call, turn in _node_calls(store, {}).items():
+            (counts[call],) = calls_per_round([counter], partial(ask, turn))
+        restart(store.program)
+    return counts
+
+
 def _lancedb_calls(
     peer: SearchPeer, texts: Sequence[str], questions: Sequence[Question]
 ) -> dict[str, Turn]:
@@ -329,9 +357,12 @@ def _in_turns(
     callers: Mapping[str, Mapping[str, Turn]], call: str, questions: Sequence[Question]
 ) -> dict[str, Figures]:
     """The first turn is a warm-up. Only the recalls and `context` get all questions."""
-    turns = list(batched(questions, TURN_COUNT))
-    if call not in (*RECALLS, "context"):
-        turns = [turns[0][:1], *([question] for question in turns[1])]
+    warm_up = questions[:SAMPLE_COUNT]
+    measured = questions[SAMPLE_COUNT:]
+    if call in (*RECALLS, "context"):
+        turns = [warm_up, *batched(measured, TURN_COUNT)]
+    else:
+        turns = [warm_up[:1], *batched(measured[:SAMPLE_COUNT], 1)]
     costs: dict[str, list[Cost]] = {name: [] for name, calls in callers.items() if call in calls}
     for asked in turns:
         for name, own in costs.items():

@@ -6,8 +6,7 @@
 4. A node process answers the queries, and again while it runs an erasure pass.
 5. With `added_count`, steps 1 and 2 add so many memories, which gives the rate at the full size.
 
-After step 4, idle nodes answer recalls and `context` calls for their CPU time alone. With
-`--baseline`, the two programs take turns on the same home and database.
+After step 4, an idle node answers recalls and `context` calls for their CPU time alone.
 
 With `keep`, the first three steps resume, and a later run skips them. `queries_count=0` only loads.
 Added memories stay, so the next run computes the truth again.
@@ -24,7 +23,7 @@ import json
 import os
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import asdict, dataclass, field
@@ -36,7 +35,6 @@ from typing import Any, Final
 import numpy as np
 
 from hive import Client, connect, initialise
-from hive.batches import batched
 from hive.errors import ConfigError, HiveError
 from hive.files import replace_file
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
@@ -50,7 +48,7 @@ from hive.wire.randomness import Stream
 
 from ..fixtures.homes import running
 from ..fixtures.postgres import Server, kept_server, temporary_server
-from ..fixtures.program import cpu_s, is_idle, programs
+from ..fixtures.program import cpu_s, is_idle
 from ..fixtures.shared_store import WAIT_S
 from .recall import RARE_EVERY
 
@@ -62,7 +60,6 @@ MEMORY_GOAL_MB: Final = 500
 BATCH_COUNT: Final = 1_000
 TEAM_COUNT: Final = 100
 TURN_COUNT: Final = 20
-CALLS_PER_TURN: Final = 25
 IDLE_CHECK_COUNT: Final = 20
 TEXT_ARGUMENTS: Final = {"recall": "text", "context": "prompt"}
 
@@ -178,11 +175,8 @@ def measure(
     erasure_count: int = 1,
     keep: Path | None = None,
     added_count: int = 0,
-    *,
-    baseline: Path | None = None,
 ) -> PostgresReport:
     """`erasure_count` memories are written and forgotten before the pass; 0 skips it."""
-    compared = programs(baseline)
     with ExitStack() as stack:
         folder = keep or Path(stack.enter_context(tempfile.TemporaryDirectory()))
         bench = _Bench(folder, memories_count)
@@ -202,7 +196,7 @@ def measure(
                 erasure = node.erase(erasure_count, calls["no filter"]) if erasure_count else None
                 peak_mb = node.note_memory()
         texts = [arguments["text"] for _, arguments in calls["no filter"]]
-        cpu_ms = bench.in_turns(compared, texts) if texts else {}
+        cpu_ms = {"hive": bench.idle_cpu_ms(texts)} if texts else {}
         rate = bench.saved["indexed_count"] / costs["copy and index"].wall_s
         size = memories_count + bench.saved.get("added_count", 0)
         if added_count:
@@ -338,17 +332,24 @@ class _Bench:
         with running(self._home.path) as pid, connect(self._home.path) as client:
             yield _Node(self._home.path, client, pid, server)
 
-    def in_turns(
-        self, compared: Mapping[str, Sequence[str]], texts: Sequence[str]
-    ) -> dict[str, dict[str, float]]:
-        """The mean CPU milliseconds of each program's calls."""
-        totals = {name: dict.fromkeys(TEXT_ARGUMENTS, 0.0) for name in compared}
-        for batch in batched(texts, CALLS_PER_TURN):
-            for name, program in compared.items():
-                used_s = _turn(self._home.path, program, batch)
-                for call, call_s in used_s.items():
-                    totals[name][call] += 1_000 * call_s / len(texts)
-        return totals
+    def idle_cpu_ms(self, texts: Sequence[str]) -> dict[str, float]:
+        """Starts a node, and returns the mean CPU milliseconds of each kind of call."""
+        node = Member("home", "home", "", self._home.path, answer_s=WAIT_S)
+        means_ms = {}
+        node.start()
+        try:
+            node.await_ready(WAIT_S)
+            node.call("context", prompt="What does the function return?")
+            if not any(is_idle(node.pid) for _ in range(IDLE_CHECK_COUNT)):
+                node.call("repair")  # ends the daily scan, which takes ten times as long unhurried
+            for call, argument in TEXT_ARGUMENTS.items():
+                before_s = cpu_s(node.pid)
+                for text in texts:
+                    node.call(call, **{argument: text})
+                means_ms[call] = 1_000 * (cpu_s(node.pid) - before_s) / len(texts)
+        finally:
+            Federation(self._home.path.parent, [node]).stop()
+        return means_ms
 
     def _use(self, url: str) -> None:
         config.write(self._home.config_file, self._home.settings(postgres_url=url))
@@ -421,26 +422,6 @@ def _timed(costs: dict[str, Cost], name: str, node_pid: int, server: Server) -> 
     began = [read() for read in clocks]
     yield
     costs[name] = Cost(*(read() - start for read, start in zip(clocks, began, strict=True)))
-
-
-def _turn(home: Path, program: Sequence[str], texts: Sequence[str]) -> dict[str, float]:
-    """Starts a node, and returns the CPU seconds that each kind of call took for all texts."""
-    node = Member("home", "home", "", home, answer_s=WAIT_S)
-    used_s = {}
-    node.start(program)
-    try:
-        node.await_ready(WAIT_S)
-        node.call("context", prompt="What does the function return?")
-        if not any(is_idle(node.pid) for _ in range(IDLE_CHECK_COUNT)):
-            node.call("repair")  # ends the daily scan, which takes ten times as long unhurried
-        for call, argument in TEXT_ARGUMENTS.items():
-            before_s = cpu_s(node.pid)
-            for text in texts:
-                node.call(call, **{argument: text})
-            used_s[call] = cpu_s(node.pid) - before_s
-    finally:
-        Federation(home.parent, [node]).stop()
-    return used_s
 
 
 def _sync(client: Client) -> None:

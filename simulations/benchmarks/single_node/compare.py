@@ -53,7 +53,8 @@ For `--hypercore hypercore`, run `npm install --prefix hypercore hypercore@11.39
 newer. The help of `hive bench replication` says how it is measured.
 
 With `--texts`, the only table is that of `hive bench latency --texts`, with a column for the
-baseline. The programs take turns.
+baseline and the Python calls of both. The programs take turns. Restarts, routine jobs and the bulk
+write are too long for turns, so the baseline has no figures for them.
 An "agreement" is the share of the prompts for which `context` chose the same memories in both.
 It has no goal.
 `calls_only=1` then leaves out the restarts, the routine jobs and the bulk write. The partner stops

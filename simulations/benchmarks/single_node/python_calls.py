@@ -50,7 +50,23 @@ def count_calls(programs: Mapping[str, Sequence[str]], *, with_nodes: bool = Tru
     """The calls of commands, and `with_nodes` also those of operations and of replicated writes."""
     count = partial(_count, with_nodes=with_nodes)
     with ThreadPoolExecutor(len(programs)) as pool:
-        by_program = dict(zip(programs, pool.map(count, programs.values()), strict=True))
+        return by_operation(dict(zip(programs, pool.map(count, programs.values()), strict=True)))
+
+
+def count_replicated_writes(programs: Mapping[str, Sequence[str]], sizes: Sequence[int]) -> Counts:
+    """The calls of a writer and a receiver, for a write of each of these numbers of memories."""
+
+    def count(program: Sequence[str]) -> dict[str, int]:
+        with TemporaryDirectory(prefix="hive-bench-") as name:
+            writer = _Node(program, Path(name), "writer")
+            init_home(program, writer.member.home, "--listen", writer.address)
+            with writer.running():
+                return _count_replication(writer, _Node(program, Path(name), "receiver"), sizes)
+
+    return by_operation({name: count(program) for name, program in programs.items()})
+
+
+def by_operation(by_program: Mapping[str, Mapping[str, int]]) -> Counts:
     return {
         operation: {name: counts[operation] for name, counts in by_program.items()}
         for operation in by_program["hive"]
@@ -159,22 +175,33 @@ def _count_operations(node: _Node) -> dict[str, int]:
         return counts
 
 
-def _count_replication(writer: _Node, receiver: _Node) -> dict[str, int]:
+def _count_replication(
+    writer: _Node, receiver: _Node, sizes: Sequence[int] = (1,)
+) -> dict[str, int]:
     """A write with `quorum:2` returns when the receiver has it, so nothing needs to poll."""
     invite = writer.member.call("invite", name="receiver", writer=True)["invite"]
     run(receiver.plain_program, receiver.member.home, "join", invite, "--listen", receiver.address)
 
-    def write(number: int) -> None:
+    def write(size: int, number: int) -> None:
         text = f"Pump {number} in the north hall was checked by the night shift"
         options = {"namespace": COMMONS, "durability": "quorum:2", "timeout_s": 120}
-        writer.member.call("remember", text=text, **options)
+        if size == 1:
+            writer.member.call("remember", text=text, **options)
+        else:
+            items = [{"text": f"{text} at valve {valve}"} for valve in range(size)]
+            writer.member.call("remember_many", items=items, **options)
 
+    counts = {}
+    counters = [writer.counter, receiver.counter]
     with receiver.running():
         members = [writer.member, receiver.member]
         federation = Federation(writer.member.home.parent, members)
         federation.wait(is_connected, members, "to connect", PATIENCE_S, POLL_S)
-        found = _with_indexing([writer, receiver], [writer.counter, receiver.counter], write)
-    return {"replicated write, writer": found[0], "replicated write, receiver": found[1]}
+        for size in sizes:
+            name = "replicated write" if size == 1 else f"replicated batch of {size}"
+            found = _with_indexing([writer, receiver], counters, partial(write, size))
+            counts |= {f"{name}, writer": found[0], f"{name}, receiver": found[1]}
+    return counts
 
 
 def _with_indexing(nodes: Sequence[_Node], counters: Sequence[CallCounter], act: Act) -> list[int]:
