@@ -22,6 +22,7 @@ _OUTCOMES: Final = {
     "pending": "is pending",
     "approved": "is approved",
     "rejected": "was rejected",
+    "opposed": "was made elsewhere, and this organisation voted against it",
     "expired": "has expired",
 }
 

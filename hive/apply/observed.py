@@ -15,7 +15,6 @@ type Caller = Callable[..., dict[str, Any]]
 
 TOKEN_LABEL: Final = "hive apply"
 REMOVED: Final = ("revoked", "retired")
-_ACTION_STATES: Final = ("pending", "prepared", "rejected", "withdrawn")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,6 +27,7 @@ class Observed:
     governance: Row
     requests: Sequence[Row] = ()
     invites: Sequence[Row] = ()
+    expired_invites: Sequence[Row] = ()
     policies: Sequence[Row] = ()
     policy_actions: Sequence[Row] = ()
     """With their `source`, if they concern a policy of the file that is not in force."""
@@ -77,6 +77,13 @@ def has_left(org: Row) -> bool:
     return bool(org["departure"] or org["is_revoked"])
 
 
+def was_refused(action: Row) -> bool:
+    """Whether a proposal was withdrawn, or has ended without effect after a vote against it."""
+    if action["state"] in ("expired", "stale"):
+        return not all(vote["approves"] for vote in action["votes"])
+    return action["state"] in ("rejected", "withdrawn")
+
+
 def rights_of(holder: Row) -> tuple[Right, ...]:
     """The capabilities of a node or an agent."""
     return tuple(
@@ -108,6 +115,7 @@ def observe(call: Caller, desired: Desired | None, default_agent: str) -> Observ
         governance=governance,
         requests=requests,
         invites=invites,
+        expired_invites=call("invite_list", expired=True)["invites"],
         policies=policies,
         policy_actions=actions,
         residencies=[(policy.namespace, policy.regions) for policy in converted if policy.regions],
@@ -128,7 +136,7 @@ def _policy_actions(call: Caller, desired: Desired) -> list[Row]:
             continue
         for action in call("policy_history", namespace=policy.namespace)["actions"]:
             is_about_it = (action["kind"], action["namespace"]) == ("policy", policy.namespace)
-            if is_about_it and action["state"] in _ACTION_STATES:
+            if is_about_it and (action["state"] in ("pending", "prepared") or was_refused(action)):
                 found[action["id"]] = call("policy_action", id=action["id"])
     return [action for action in found.values() if action["kind"] == "policy"]
 

@@ -61,6 +61,8 @@ JOIN, RENEW, GRANT, EXPEL, ROOT = KINDS = ("join", "renew", "grant", "expel", "r
 VOTERS: Final = "voters"
 """A request whose terms are a charter. Its author applies that once it is approved."""
 PENDING, APPROVED, REJECTED, EXPIRED = "pending", "approved", "rejected", "expired"
+OPPOSED: Final = "opposed"
+"""The state of an organisation's own copy of a request that it voted against elsewhere."""
 REQUEST_LIFE_MS: Final = 7 * DAY_MS
 CLOCK_SKEW_MS_MAX: Final = 300_000
 TERMS_BYTES_MAX: Final = 384 * 1_024

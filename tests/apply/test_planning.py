@@ -260,6 +260,14 @@ def test_replacing_a_policy_is_guarded_also_when_another_owner_has_proposed_it(s
     assert (step.status, step.action.arguments["id"]) == (Status.GUARDED, "p2")
 
 
+@pytest.mark.parametrize(("approves", "status"), [(True, Status.READY), (False, Status.GUARDED)])
+def test_a_vote_against_a_proposal_counts_after_its_expiry(steps, approves, status):
+    source, text = with_policy("audit_reads = true")
+    expired = {"id": "p1", "namespace": "acme/x", "state": "expired", "source": source}
+    expired["votes"] = [{"by": "acme", "approves": approves}]
+    assert unsettled(steps(text, state(policy_actions=[expired]))) == {"policy acme/x": status}
+
+
 def test_a_policy_that_cannot_be_proposed_is_refused_before_any_step(steps):
     for arguments, message in [
         (("", "dale/x"), "line 7: no member of the file owns"),
@@ -289,7 +297,9 @@ def test_a_node_is_compared_and_a_cancelled_invite_is_not_made_again(steps):
     assert status(node("acme-2", state="retired")) == Status.GUARDED
     assert status(record=Record(held={"node acme-2": ""})) == Status.GUARDED
     assert status(record=delivered(2_000)) == Status.GUARDED
-    assert status(record=delivered(500)) == Status.READY
+    expired = [{"kind": "node", "name": "acme-2", "expires_ms": 500}]
+    assert status(record=delivered(500), expired_invites=expired) == Status.READY
+    assert status(record=delivered(600), expired_invites=expired) == Status.GUARDED
     assert status(invites=[{"kind": "node", "name": "acme-2", "expires_ms": 9}]) == Status.WAITING
 
 

@@ -265,3 +265,46 @@ def test_a_file_that_holds_ends_the_acceptance_of_the_earlier_one(in_world, tmp_
         assert (unsettled(outcome.steps), outcome.done) == ({"member bell": Status.READY}, [])
 
     in_world(scenario, **ALONE)
+
+
+@pytest.mark.parametrize(
+    ("top", "lines", "name", "subject"),
+    [
+        (SHARED, 'assertions = ["audited"]', "corp", "member corp"),
+        (SHARED.replace("threshold = 2", "threshold = 3"), "", "root", "root"),
+    ],
+    ids=["grant", "root"],
+)
+def test_a_holder_does_not_sign_what_it_rejected_at_another_node(
+    in_world, tmp_path, top, lines, name, subject
+):
+    async def scenario(world):
+        team = Operators(world, tmp_path)
+        desired = await team.file(top, revision=2, **ORGS | {"corp": lines})
+        await team.apply("corp", desired)
+        for node in ("acme-1", "bell-1"):
+            await world.call(node, "org_reject", name=name)
+        for org in ("acme", "bell", "corp"):
+            outcome = await team.apply(org, desired)
+            assert (unsettled(outcome.steps), outcome.done) == ({subject: Status.GUARDED}, [])
+
+        # Another organisation's second request does not lift the guard.
+        await team.apply("corp", desired, allowed=[step_of(outcome.steps, subject).code])
+        assert not (await team.apply("acme", desired)).done
+        await team.converge(desired, allows=True)
+
+    in_world(scenario, **FOUNDED)
+
+
+def test_only_an_invite_that_expired_unused_is_made_again(in_world, tmp_path):
+    async def scenario(world):
+        team = Operators(world, tmp_path)
+        desired = await team.file(acme="nodes.acme-2 = {}\nnodes.acme-3 = {}\nnodes.acme-4 = {}")
+        await team.apply("acme", desired)
+        await world.call("acme-1", "invite_cancel", name="acme-2")
+        await world.jump(2)
+        outcome = await team.apply("acme", desired)
+        assert [step.subject for step in outcome.done] == ["node acme-3", "node acme-4"]
+        assert step_of(outcome.steps, "node acme-2").status == Status.GUARDED
+
+    in_world(scenario, **ALONE)

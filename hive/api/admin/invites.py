@@ -40,7 +40,10 @@ class CancelledInvites(Warned):
 
 
 @operation(read_only=True, cost=Cost.ANSWER)
-async def invite_list(call: Call) -> OpenInvites:
+async def invite_list(
+    call: Call,
+    expired: Annotated[bool, "List instead the node and agent invites that just expired."] = False,
+) -> OpenInvites:
     """List the invites of this node and its standbys that can still be used."""
     await call.node.standbys.settled()
     ledger = call.node.identity.issuer_service.invites
@@ -53,12 +56,12 @@ async def invite_list(call: Call) -> OpenInvites:
             used=ledger.used_count(each),
             expires_ms=each.invite.not_after_ms,
         )
-        for each in ledger.open(call.now_ms)
+        for each in (ledger.expired if expired else ledger.open)(call.now_ms)
     ]
     found += [
         OpenInvite(name=invite.name, kind=ORG, uses=1, used=0, expires_ms=invite.not_after_ms)
         for entry in await requests.entries()
-        if (invite := requests.usable_invite(entry)) and entry.is_open
+        if (invite := requests.usable_invite(entry)) and entry.is_open and not expired
     ]
     return {"invites": sorted(found, key=lambda invite: (invite["expires_ms"], invite["name"]))}
 

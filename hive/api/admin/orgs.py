@@ -286,6 +286,9 @@ async def org_reject(
         raise StateError(f"{1 + len(others)} requests are named {name!r}", hint=hint)
     vote = Vote(request=located.request.id, reason=reason)
     located = await _send(node, located, vote, REJECTED)
+    ledger = node.identity.org_requests.ledger
+    if located.sponsor != ledger.org_name and located.request.kind in (GRANT, ROOT, VOTERS):
+        await ledger.record_opposition(located.request)
     await deliver_to_standbys(call, OrgRequests.name)
     return request_view(node, located)
 

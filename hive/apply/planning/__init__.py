@@ -96,7 +96,7 @@ def _checked(
     if step.action.secret_file and not has_secrets_folder:
         return manual(step.subject, f"pass --secrets DIR, which receives {step.action.secret_file}")
     risks = step.risks
-    if record.doubts(step.subject, context.desired, own["restored_ms"]):
+    if record.doubts(step.subject, context.desired, own["restored_ms"], context.now_ms):
         risks += ("it may have been removed while this node was lost",)
     elif record.held.get(step.subject) == step.after:
         risks += ("it held before, and has changed since",)

@@ -8,7 +8,7 @@ from hive.apply.desired import Desired, Member
 from hive.apply.observed import Observed, Row
 from hive.apply.record import Record
 from hive.apply.steps import Step, manual, waiting, waiting_for
-from hive.federation.requests import PENDING
+from hive.federation.requests import OPPOSED, PENDING, REJECTED
 from hive.lazy_dataclass import dataclass
 
 
@@ -28,6 +28,11 @@ class Context:
         """The requests of a kind that can be voted on."""
         requests = (each for each in self.observed.requests if "fingerprint" in each)
         return [each for each in requests if (each["kind"], each["state"]) == (kind, PENDING)]
+
+    def rejected(self, kind: str) -> list[Row]:
+        """The rejected requests of this organisation, and others' that it voted against."""
+        of_kind = (each for each in self.observed.requests if each["kind"] == kind)
+        return [each for each in of_kind if each["state"] in (REJECTED, OPPOSED)]
 
     def without_members(self, subject: str, names: Iterable[str]) -> Step | None:
         """The step for a subject that names an organisation which is no member now."""

@@ -12,7 +12,7 @@ from hive.apply.observed import Row, has_left
 from hive.apply.planning.context import Context
 from hive.apply.steps import Action, Step, holds, manual, ready, waiting, waiting_for
 from hive.federation.invites import invite_digest
-from hive.federation.requests import GRANT, JOIN, PENDING, REJECTED, pinned_fingerprint
+from hive.federation.requests import GRANT, JOIN, PENDING, pinned_fingerprint
 from hive.memory.namespaces import COMMONS
 from hive.node.trust.servers import server_in
 from hive.trust.capability import any_covers_namespace
@@ -152,11 +152,11 @@ def _rights(context: Context, subject: str, member: Member, org: Row) -> Step:
     if step := context.without_vote(subject, equal, f"hive org grant {member.name} {added}"):
         return step
     rejections = sum(
-        (each["name"], each["state"], each.get("adds")) == (member.name, REJECTED, missing)
-        for each in context.observed.requests
+        (each["name"], each.get("adds")) == (member.name, missing)
+        for each in context.rejected(GRANT)
     )
     risks = _role_risks(missing.get("assertions", ()))
-    risks += ["an equal request was rejected"] if rejections and not equal else []
+    risks += ["an equal request was rejected"] if rejections else []
     grant = Action("org_grant", {"name": member.name, **missing})
     return ready(
         subject,

@@ -65,6 +65,14 @@ def _as_writer(rights: Sequence[Right]) -> set[Right]:
     }
 
 
+def _has_expired_unused(context: Context, wanted: DesiredNode, expires_ms: int) -> bool:
+    """Whether the node knows that of the invite with this expiry, or of one that replaced it."""
+    return any(
+        (each["kind"], each["name"]) == ("node", wanted.name) and each["expires_ms"] >= expires_ms
+        for each in context.observed.expired_invites
+    )
+
+
 def _invitation(
     context: Context, subject: str, wanted: DesiredNode, removed: Sequence[Row]
 ) -> Step:
@@ -80,8 +88,12 @@ def _invitation(
     if step := unable_to_issue(context, subject):
         return step
     risks = [f"a node with this name was {node['state']}" for node in removed[:1]]
-    has_ended = not invite and delivery and context.now_ms < int(delivery.result or 0)
-    risks += ["its invite was used or cancelled"] if has_ended else []
+    expires_ms = int(delivery.result or 0) if delivery and not invite else 0
+    has_ended = context.now_ms < expires_ms
+    if has_ended:
+        risks.append("its invite was used or cancelled")
+    elif expires_ms and not _has_expired_unused(context, wanted, expires_ms):
+        risks.append("its invite may have been cancelled before it expired")
     arguments = {
         "name": wanted.name,
         "region": wanted.region,

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from hive.apply.desired import DesiredPolicy, code_of
-from hive.apply.observed import Row
+from hive.apply.observed import Row, was_refused
 from hive.apply.planning.context import Context
 from hive.apply.reading import policy_errors_at
 from hive.apply.steps import Action, Status, Step, holds, manual, ready, waiting, waiting_for
@@ -101,7 +101,7 @@ def _change(context: Context, subject: str, policy: Policy, active: Row | None) 
         return waiting(subject, "no quorum of the voters answers")
     if not observed.own["has_issuer_key"]:
         return manual(subject, "this node lacks the issuer key: use the first node")
-    refused = [each["id"] for each in equal if each["state"] in ("rejected", "withdrawn")]
+    refused = [each["id"] for each in equal if was_refused(each)]
     if lacking:
         text = f"approve the proposal {lacking[0]['id'][:12]}"
         action = Action("policy_approve", {"id": lacking[0]["id"], "wait_s": 5})

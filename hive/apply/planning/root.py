@@ -9,7 +9,7 @@ from hive.apply.desired import Root
 from hive.apply.observed import Row, root_of
 from hive.apply.planning.context import Context
 from hive.apply.steps import Action, Step, holds, ready, waiting, waiting_for
-from hive.federation.requests import REJECTED, ROOT
+from hive.federation.requests import ROOT
 
 SUBJECT: Final = "root"
 
@@ -29,12 +29,9 @@ def root_step(context: Context, wanted: Root, *, voters_hold: bool) -> Step:
     offline = f"hive org holders {' '.join(wanted.holders)} --threshold {wanted.threshold}"
     if step := context.without_vote(SUBJECT, equal, offline):
         return step
-    rejections = sum(
-        (each["kind"], each["state"]) == (ROOT, REJECTED) and root_of(each) == wanted
-        for each in observed.requests
-    )
+    rejections = sum(root_of(each) == wanted for each in context.rejected(ROOT))
     risks = list(_risks(observed.org_list, wanted))
-    risks += ["an equal request was rejected"] if rejections and not equal else []
+    risks += ["an equal request was rejected"] if rejections else []
     rounds = (each["round"] for each in equal if context.own.name in each["waiting_for"])
     terms = {"holders": list(wanted.holders), "threshold": wanted.threshold}
     return ready(

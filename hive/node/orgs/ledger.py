@@ -25,6 +25,7 @@ from hive.federation.requests import (
     EXPIRED,
     GRANT,
     JOIN,
+    OPPOSED,
     PENDING,
     REASON_BYTES_MAX,
     REJECTED,
@@ -316,6 +317,18 @@ class RequestLedger:
         async with self._transaction() as entries:
             _append(entries, Entry(None, request))
 
+    async def record_opposition(self, request: Request) -> None:
+        """Keeps the terms of another organisation's request that this one has voted against.
+
+        The collecting node lists only pending requests. Without this copy, `hive apply` would ask
+        for the same terms again once the request has ended.
+        """
+        terms = replace(request, consents=(), signatures=(), reason="")
+        entry = Entry(None, replace(terms, state=OPPOSED, rejected_by=(self.org_name,)))
+        async with self._transaction() as entries:
+            if all(each.id != entry.id for each in entries):
+                _append(entries, entry)
+
     async def vote(self, vote: Vote, sender: str) -> Request:
         """Counts a vote from a node of the organisation `sender`, and acts on a decision."""
         async with self._transaction() as entries:
@@ -435,7 +448,7 @@ def _withdraw(entries: list[Entry], name: str) -> bool:
 
 
 def _append(entries: list[Entry], entry: Entry) -> None:
-    if sum(each.is_open for each in entries) >= OPEN_COUNT_MAX:
+    if sum(each.is_open for each in (*entries, entry)) > OPEN_COUNT_MAX:
         raise StateError(
             f"this node already has {OPEN_COUNT_MAX} open invites and requests",
             hint="approve or reject some; `hive org requests` lists them",

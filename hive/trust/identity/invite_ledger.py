@@ -246,6 +246,14 @@ class InviteLedger:
         """The invites that can still be used, oldest first."""
         return [each for each in self._issued.values() if self._refusal(each, now_ms) is None]
 
+    def expired(self, now_ms: int) -> list[IssuedInvite]:
+        """Those that expired before they were used up or cancelled. A new invite drops them."""
+        return [
+            each
+            for each in self._issued.values()
+            if (refusal := self._refusal(each, now_ms)) and refusal.reason is InviteReason.EXPIRED
+        ]
+
     def find(self, invite: Digest) -> Invite | None:
         """An issued invite, even if used or expired. Its secret decrypts the request."""
         issued = self._issued.get(invite)
