@@ -64,3 +64,15 @@ def test_an_owner_can_keep_a_proposal_that_no_other_can_withdraw(in_world):
         assert (done["id"], done["state"]) == (own["id"], "active")
 
     in_world(scenario, names=NAMES)
+
+
+def test_an_owner_that_rejected_a_proposal_can_make_an_equal_one(in_world):
+    async def scenario(world):
+        for node in NAMES:
+            await propose(world, node, SOURCE + "owner_threshold = 2\n")
+        theirs = await propose(world, "acme-1")
+        assert (await world.call("bell-1", "policy_reject", id=theirs["id"]))["state"] == "pending"
+        own = await propose(world, "bell-1")
+        assert (own["changed"], own["id"] != theirs["id"]) == (True, True)
+
+    in_world(scenario, names=NAMES)
