@@ -97,6 +97,7 @@ class Settler:
         session, queued_reads = self._session, await self._outboxes.read_as_authors()
         for _ in range(ACTION_S_MAX):
             await self.retire_lost_nodes()
+            queued = self._queued()
             for repair in self.on_converged:
                 await repair()
             await await_ready(self._world, session.deployment.pool)
@@ -104,7 +105,8 @@ class Settler:
             running = [each for each in actions if each["state"] in ("prepared", "approved")]
             running = [each for each in running if not self._is_abandoned(each)]
             is_busy = running or self._unfetched() or self._late_edits()
-            if not (is_busy or await self._outboxes.unsent()):
+            # A write that left an outbox after the replicas had converged may still be spreading.
+            if not (is_busy or await self._outboxes.unsent() or queued - self._queued()):
                 break
             await self._world.advance(1)
         stuck = [(each["kind"], each["state"], each["proposer"]) for each in running]
@@ -123,6 +125,10 @@ class Settler:
             await self._world.restart(node)
         for check in self.on_settled:
             await check()
+
+    def _queued(self) -> set[bytes]:
+        outboxes = (self._world.node(name).outbox for name in self._world.running)
+        return {id for outbox in outboxes for id in outbox.entries}
 
     async def approve_all(self) -> None:
         """Call it on settled nodes."""
