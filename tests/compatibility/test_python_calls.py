@@ -4,14 +4,11 @@ Unlike times, these counts are the same on a busy machine. To find what has grow
 of the operation in both versions.
 """
 
-import shlex
-import sys
-
 import pytest
 
 from simulations.benchmarks.single_node.python_calls import call_lines, count_calls
 from tests.compatibility.release import LAST_RELEASE, ROOT
-from tests.simulations.benchmarks.helpers import script
+from tests.simulations.benchmarks.helpers import program_in
 
 pytestmark = [pytest.mark.slow, pytest.mark.release]
 GROWTH_MAX = 1.05
@@ -25,18 +22,13 @@ def laid_out_as_installed(folder):
     return folder
 
 
-def program_in(build, path):
-    python = shlex.join([sys.executable, "-P", "-m", "hive.cli"])
-    search_path = f"{shlex.quote(str(build))}${{PYTHONPATH:+:$PYTHONPATH}}"
-    return [str(script(path, f'#!/bin/sh\nPYTHONPATH={search_path} exec {python} "$@"\n'))]
-
-
 def test_nothing_makes_over_five_per_cent_more_calls_than_in_the_last_release(build_of, tmp_path):
     builds = {
         "hive": laid_out_as_installed(tmp_path / "current"),
         "baseline": build_of(LAST_RELEASE).path,
     }
-    counts = count_calls({name: program_in(path, tmp_path / name) for name, path in builds.items()})
+    programs = {name: [str(program_in(path, tmp_path / name))] for name, path in builds.items()}
+    counts = count_calls(programs)
     print("\n".join(call_lines(counts)))
     assert all(count > 100 for found in counts.values() for count in found.values())
     grown = [

@@ -9,6 +9,7 @@ from simulations.benchmarks.federation import flood, write_cost
 from simulations.benchmarks.search import graph
 from simulations.benchmarks.single_node import agents, compare
 from tests.compatibility.release import LAST_RELEASE
+from tests.simulations.benchmarks.helpers import program_in
 from tests.support.forking import forking_hive
 
 pytestmark = pytest.mark.slow
@@ -18,6 +19,11 @@ pytestmark = pytest.mark.slow
 def release(build_of):
     """Unlike the shared fixture, this one leaves the clients' requests as they ship."""
     return build_of(LAST_RELEASE)
+
+
+@pytest.fixture
+def baseline(release, tmp_path):
+    return program_in(release.path, tmp_path / "old-hive")
 
 
 def test_a_benchmark_measures_the_last_release_beside_this_one(release):
@@ -34,25 +40,25 @@ def test_a_benchmarks_agents_write_to_the_last_release(release):
 
 
 @pytest.mark.release
-def test_starts_among_agents_take_turns_and_count_their_calls(release):
-    report = agents.measure(agent_count=20, day_count=1, baseline=release.path)
+def test_starts_among_agents_take_turns_and_count_their_calls(baseline):
+    report = agents.measure(agent_count=20, day_count=1, baseline=baseline)
     assert [start.wall_s for start in report.starts.values()] == [None, None]
     assert min(report.python_calls["start"].values()) > 0
 
 
 @pytest.mark.release
-def test_a_flood_compares_only_the_calls_on_an_idle_node(release):
-    report = flood.measure(20, 1, memories_count=100, phase_s=1, baseline=release.path)
+def test_a_flood_compares_only_the_calls_on_an_idle_node(baseline):
+    report = flood.measure(20, 1, memories_count=100, phase_s=1, baseline=baseline)
     assert list(report.service) == ["hive"]
     assert report.idle_cost_ratio > 0
     assert min(report.python_calls["recall"].values()) > 0
 
 
 @pytest.mark.release
-def test_a_large_store_compares_only_the_calls(release, tmp_path):
+def test_a_large_store_compares_only_the_calls(baseline, tmp_path):
     texts = tmp_path / "texts"
     texts.write_text("".join(f"Pump {number} was checked at night\n" for number in range(100)))
-    report = compare.measure(60, 6, texts=texts, baseline=release.path)
+    report = compare.measure(60, 6, texts=texts, baseline=baseline)
     assert "recall_cpu_ms" in report.systems["baseline"]
     assert {"restart_cpu_s", "bulk_count"} <= report.systems["hive"].keys()
     assert not {"restart_cpu_s", "bulk_count"} & report.systems["baseline"].keys()
