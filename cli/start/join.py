@@ -18,7 +18,7 @@ from hive.paths import read_path
 from ..common.command import HiveCommand, command
 from ..common.custody import CUSTODY
 from ..common.flags import refuse_flags, typed_flags, warn_ignored
-from ..common.given_settings import SET, check_settings, parse_settings, save_settings
+from ..common.given_settings import SET, check_settings, parse_settings
 from ..common.inputs import CELL, INVITE_BYTES_MAX, NAME, read_file_bounded
 from ..common.new_node import (
     ADVERTISE,
@@ -182,8 +182,7 @@ def join(
     check_settings(session, settings)
     is_member = has_joined(session, text)
     if is_member and read_token(text)[0] == STANDBY:
-        save_settings(session, settings)
-        promote(session, text, is_up=is_up, is_dry_run=dry_run)
+        promote(session, text, settings, is_up=is_up, is_dry_run=dry_run)
         return
     if server := server_of(text):
         refuse_flags("with a server's invite, which needs a new home", "--move")

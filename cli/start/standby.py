@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Mapping
+from typing import Any
 
 import trio
 
@@ -16,6 +18,7 @@ from hive.node.layout import MOVE_FOLDER
 from hive.node.relay.routes import invite_routes
 
 from ..common.flags import warn_ignored
+from ..common.given_settings import save_settings
 from ..common.new_node import free_port, is_loopback, start_node
 from ..common.session import Session
 from .reachability import ensure_running, network_changes, restart_with
@@ -77,8 +80,11 @@ def fetch_state(session: Session, invite: str, passphrase: Passphrase | None) ->
         session.say(f"Note: the agents and tokens will arrive once the node runs: {reason}")
 
 
-def promote(session: Session, invite: str, *, is_up: bool, is_dry_run: bool) -> None:
+def promote(
+    session: Session, invite: str, settings: Mapping[str, Any], *, is_up: bool, is_dry_run: bool
+) -> None:
     """Makes the home's node a full standby, whether it runs or not."""
+    has_new_settings = save_settings(session, settings)
     warn_ignored("because this home has already joined", *_FOR_NEW_NODES)
     if is_dry_run:
         session.call("issuer_standby", invite=invite, dry_run=True)
@@ -89,6 +95,8 @@ def promote(session: Session, invite: str, *, is_up: bool, is_dry_run: bool) -> 
     if was_running:
         ensure_running(session)  # replaces an outdated node that a host started
     done = session.call("issuer_standby", invite=invite)
+    is_promoted = done.get("changed", True)  # a running node of an older release does not say
+    done["changed"] = is_promoted or has_new_settings or (is_up and not was_running)
     if changed := ", ".join(done["changed_settings"]):
         session.say(f"Took these settings from the inviter: {changed}.")
     if changed and was_running and _is_laptop(session):
@@ -97,7 +105,8 @@ def promote(session: Session, invite: str, *, is_up: bool, is_dry_run: bool) -> 
         session.say("Restart the node to apply them.")
     elif is_up and not was_running:
         done |= start_node(session, session.passphrase(Home(session.home).keys))
-    session.emit(done, f"{done['node']} is a full standby.")
+    state = "a full standby" if is_promoted else "already a full standby"
+    session.emit(done, f"{done['node']} is {state}.")
 
 
 def _is_laptop(session: Session) -> bool:

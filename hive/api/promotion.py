@@ -29,15 +29,19 @@ _CLOCK_TICK_S: Final = 0.002
 _PERSONAL_SETTINGS: Final = ("namespace", "namespace_aliases")
 
 
+def has_redeemed(node: Node, invite_text: str) -> bool:
+    """Whether this invite has already made the node a full standby."""
+    redeemed = node.identity.issuer_service.standby_role.stored.redeemed
+    is_standby = is_full_standby(node.trust, node.own.org, node.own.inception)
+    return is_standby and redeemed == invite_id(parse_invite(invite_text).secret)
+
+
 async def promote(node: Node, invite_text: str, *, is_dry_run: bool = False) -> list[str]:
     """Redeems a standby's invite. Returns the changed settings, which apply after a restart.
 
     The same invite continues an interrupted attempt.
     """
     role = node.identity.issuer_service.standby_role
-    is_standby = is_full_standby(node.trust, node.own.org, node.own.inception)
-    if is_standby and role.stored.redeemed == invite_id(parse_invite(invite_text).secret):
-        return []
     invite = enrolment.read_node_invite(invite_text, node.home.path)
     _require_fitting(node, invite)
     if is_dry_run:

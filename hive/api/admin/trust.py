@@ -25,7 +25,7 @@ from hive.api.hosts.invites import (
     warn_of_personal_memories,
 )
 from hive.api.hosts.projects import announce
-from hive.api.promotion import promote
+from hive.api.promotion import has_redeemed, promote
 from hive.api.standby_delivery import deliver_to_standbys
 from hive.custody.device import DeviceSigner, check_label
 from hive.custody.keyfile import DeviceKey, Material
@@ -290,9 +290,14 @@ async def issuer_standby(
     if bool(key) == bool(invite):
         raise ConfigError("a standby needs one source of its key", hint="give `key` or `invite`")
     if invite:
-        changed = await promote(call.node, invite, is_dry_run=dry_run)
-        issues = not dry_run or call.node.identity.issuer_service.is_open
-        return {"node": call.node.own.name, "issues": issues, "changed_settings": changed}
+        is_new = not has_redeemed(call.node, invite)
+        settings = await promote(call.node, invite, is_dry_run=dry_run) if is_new else []
+        return {
+            "node": call.node.own.name,
+            "issues": not dry_run or call.node.identity.issuer_service.is_open,
+            "changed": is_new and not dry_run,
+            "changed_settings": settings,
+        }
     node, octets = call.node, _decoded(key, "the key")
     material: Material = octets
     if is_device(custody):

@@ -43,6 +43,14 @@ def test_joining_again_changes_nothing_unless_the_node_would_differ(world):
     world.fails("web", join, 1, "was revoked")
 
 
+def test_a_standby_that_joins_again_changes_only_a_new_setting(world):
+    world.start()
+    invite = world.ask("acme", "invite spare --standby")["invite"]
+    world.ask("spare", f"join {invite} --listen {address()}")
+    unchanged(world, "spare", f"join {invite}")
+    assert world.ask("spare", f"join {invite} --set outbox=true")["changed"]
+
+
 def test_settings_need_no_edit_and_a_running_node_must_have_them(world, monkeypatch):
     for setting, problem in (("htp=x", "unknown setting"), ("http", "name and value")):
         world.fails("acme", f"init --set {setting}", 2, problem)

@@ -64,8 +64,9 @@ def test_a_writer_becomes_a_standby_in_place(in_acme):
         assert "hands over the issuer key" in made["warnings"][0]
         with pytest.raises(StateError, match="this node made the invite"):
             await world.call(FIRST, "issuer_standby", invite=made["invite"])
-        for _ in range(2):
-            await world.call(WRITER, "issuer_standby", invite=made["invite"])
+        for is_changed in (True, False):
+            done = await world.call(WRITER, "issuer_standby", invite=made["invite"])
+            assert done["changed"] is is_changed
         await world.advance(20)  # the voters must hear of the new issuer node
         assert world.node(WRITER).own.inception == identity
         assert standbys_seen_by(world, FIRST) == standbys_seen_by(world, WRITER) == [FIRST, WRITER]
