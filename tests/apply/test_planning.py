@@ -278,6 +278,21 @@ def test_a_policy_that_cannot_be_proposed_is_refused_before_any_step(steps):
             steps(with_policy(*arguments)[1], state())
 
 
+def test_the_hint_for_a_replaced_policy_names_a_file_that_policy_diff_reads(steps, tmp_path):
+    source, inline = with_policy("audit_reads = true")
+    (tmp_path / "x.toml").write_text(source)
+    active = {"namespace": "acme/x", "state": "active", "epoch": 1}
+    observed = state(policies=[active | {"source": 'namespace = "acme/x"'}])
+
+    def hint(text):
+        return step_of(steps(text, observed), "policy acme/x").risks[0]
+
+    assert f"`hive policy diff {tmp_path}/x.toml`" in hint(
+        file_text(f'{VOTERS}policies = ["x.toml"]\n')
+    )
+    assert "save its `source` to a file" in hint(inline)
+
+
 def test_a_node_is_compared_and_a_cancelled_invite_is_not_made_again(steps):
     text = file_text(acme='nodes.acme-2 = { role = "writer", allow = ["acme=recall"] }')
 

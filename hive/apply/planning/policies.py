@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from hive.apply.desired import DesiredPolicy, code_of
+from hive.apply.desired import DesiredPolicy, Line, code_of
 from hive.apply.observed import Row, was_refused
 from hive.apply.planning.context import Context
 from hive.apply.reading import policy_errors_at
@@ -46,7 +47,7 @@ def policy_steps(context: Context, *, voters_hold: bool) -> Iterator[Step]:
             elif earlier:
                 step = waiting(subject, f"after the policy of {earlier[0]}")
             else:
-                step = _change(context, subject, policy, active)
+                step = _change(context, subject, wanted, active)
         if step.status is not Status.HOLDS:
             unfinished.append(policy.namespace)
         yield step
@@ -74,7 +75,8 @@ def _proposers(context: Context, policy: Policy) -> list[str]:
     return [x.name for x in members if any_covers_namespace(x.namespaces, policy.namespace)]
 
 
-def _change(context: Context, subject: str, policy: Policy, active: Row | None) -> Step:
+def _change(context: Context, subject: str, wanted: DesiredPolicy, active: Row | None) -> Step:
+    policy = wanted.policy
     observed, own = context.observed, context.own.name
     owners = [
         member.name
@@ -113,7 +115,7 @@ def _change(context: Context, subject: str, policy: Policy, active: Row | None) 
         subject,
         text,
         action,
-        risks=_risks(context, policy, active, refused),
+        risks=_risks(context, wanted, active, refused),
         before=code_of("policy-state", state),
         after=code_of("policy", policy.source),
     )
@@ -125,11 +127,19 @@ def _lacking_approvers(action: Row) -> list[str]:
     return [name for need in unmet for name in need["approvers"] if name not in voted]
 
 
+def _how_to_compare(start: Line) -> str:
+    """`hive policy diff` reads only a policy file, in which the text starts on line 1."""
+    if start.number == 1:
+        return f"compare them with `hive policy diff {shlex.quote(start.file)}`"
+    return "to compare them, save its `source` to a file and run `hive policy diff FILE`"
+
+
 def _risks(
-    context: Context, policy: Policy, active: Row | None, refused: Sequence[str]
+    context: Context, wanted: DesiredPolicy, active: Row | None, refused: Sequence[str]
 ) -> Iterator[str]:
+    policy = wanted.policy
     if active:
-        yield "it replaces the policy in force: compare them with `hive policy diff`"
+        yield f"it replaces the policy in force: {_how_to_compare(wanted.start)}"
     for name, value in policy.settings().items():
         if name not in _RESTRICTIONS and (name, value) != ("refuse_credentials", True):
             effect = "erases data" if name in ("retention_days", "retired") else "grants rights"
