@@ -77,6 +77,11 @@ def has_left(org: Row) -> bool:
     return bool(org["departure"] or org["is_revoked"])
 
 
+def is_unreadable(policy: Row) -> bool:
+    """Whether this node cannot read a policy that the voters have accepted."""
+    return "unreadable" in policy.get("settings", ())
+
+
 def was_refused(action: Row) -> bool:
     """Whether a proposal was withdrawn, or has ended without effect after a vote against it."""
     if action["state"] in ("expired", "stale"):

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from hive.apply.desired import FORMAT, PLAIN, STANDBY, WRITER
-from hive.apply.observed import REMOVED, Observed, Row, has_left, rights_of
+from hive.apply.observed import REMOVED, Observed, Row, has_left, is_unreadable, rights_of
 from hive.apply.toml_values import is_invisible
 from hive.memory.namespaces import COMMONS
 from hive.trust.capability import ACTIONS
@@ -27,7 +27,14 @@ def as_file(observed: Observed, revision: int, address: str) -> str:
         if is_own:
             lines += [*_nodes(observed), *_agents(observed)]
     for policy in observed.policies if _voters(observed) else ():
-        if policy["state"] == "active":
+        if policy["state"] != "active":
+            continue
+        if is_unreadable(policy):
+            lines += [
+                "",
+                f"# This node cannot read the policy of {policy['namespace']}.",
+            ]
+        else:
             lines += ["", "[[policies]]", f"source = {_long_text(policy['source'])}"]
     return "\n".join(lines)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import fcntl
 import json
 import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import asdict, field, replace
 from pathlib import Path
@@ -22,16 +22,7 @@ from hive.lazy_dataclass import dataclass
 
 RECORD_FILE: Final = "apply.json"
 LOCK_FILE: Final = "apply.lock"
-DOUBT_MS: Final = 7 * 24 * 3_600 * 1_000
-"""For this long after a restore, each newly accepted file may be one from before it.
-
-The first one is not enough: it can be an old checkout, or the output of `hive apply --print`.
-"""
 _FORMAT: Final = 1
-_PRIVATE_FILE: Final = "private file"
-"""In `doubted` until a private file is accepted, whose subjects then take its place."""
-_ACCEPTED_FILES: Final = "accepted files"
-"""In `doubted` until a plan lists their subjects, which needs a running node."""
 
 
 class Delivery(NamedTuple):
@@ -55,8 +46,6 @@ class Record:
     allowed: tuple[str, ...] = ()
     held: Mapping[str, str] = field(default_factory=dict)
     """By subject: what the file wanted when it last held."""
-    doubted: tuple[str, ...] = ()
-    """The subjects of the files that may predate a restore, until they hold."""
     issued: tuple[str, ...] = ()
     """The subjects of the agents that a run has issued."""
     deliveries: Mapping[str, Delivery] = field(default_factory=dict)
@@ -81,41 +70,16 @@ class Record:
     def has_accepted(self, desired: Desired, restored_ms: int) -> bool:
         return (self.accepted, self.restored_ms) == (desired.digest, restored_ms)
 
-    def doubts(self, subject: str, desired: Desired, restored_ms: int, now_ms: int) -> bool:
-        """Whether the subject may have held, and been removed, without this home's knowledge."""
-        is_doubted = subject in self.doubted or _ACCEPTED_FILES in self.doubted
-        return is_doubted or self._may_predate_restore(desired, restored_ms, now_ms)
-
-    def _may_predate_restore(self, desired: Desired, restored_ms: int, now_ms: int) -> bool:
-        has_new_kind = "private" in desired.versions and _PRIVATE_FILE in self.doubted
-        is_recent = restored_ms > 0 and now_ms < restored_ms + DOUBT_MS
-        is_new_file = desired.digest != self.accepted
-        return restored_ms != self.restored_ms or has_new_kind or (is_recent and is_new_file)
-
-    def accepting(self, desired: Desired, restored_ms: int, now_ms: int) -> Record:
-        record = self
-        if restored_ms != self.restored_ms:
-            record = replace(self, restored_ms=restored_ms, doubted=(_PRIVATE_FILE,), issued=())
-        if self._may_predate_restore(desired, restored_ms, now_ms):
-            doubted = dict.fromkeys((*record.doubted, _ACCEPTED_FILES))
-            if "private" in desired.versions:
-                doubted.pop(_PRIVATE_FILE, None)
-            record = replace(record, doubted=tuple(doubted))
+    def accepting(self, desired: Desired, restored_ms: int) -> Record:
         return replace(
-            record,
+            self,
             federation=desired.federation,
             versions={**self.versions, **desired.versions},
             accepted=desired.digest,
+            restored_ms=restored_ms,
             allowed=(),
+            issued=self.issued if restored_ms == self.restored_ms else (),
         )
-
-    def listing(self, subjects: Iterable[str]) -> Record:
-        """Takes all subjects of the accepted files, so that later files are not doubted too."""
-        if _ACCEPTED_FILES not in self.doubted:
-            return self
-        doubted = dict.fromkeys((*self.doubted, *subjects))
-        del doubted[_ACCEPTED_FILES]
-        return replace(self, doubted=tuple(doubted))
 
 
 def load(home: Path, federation: str) -> Record:
@@ -133,7 +97,6 @@ def load(home: Path, federation: str) -> Record:
             restored_ms=int(stored["restored_ms"]),
             allowed=tuple(stored["allowed"]),
             held=dict(stored["held"]),
-            doubted=tuple(stored["doubted"]),
             issued=tuple(stored["issued"]),
             deliveries={name: Delivery(*each) for name, each in stored["deliveries"].items()},
         )

@@ -98,7 +98,6 @@ class Runner:
         self._consent = consent
         self._record = Record()
         self._restored_ms = 0
-        self._is_planned_at_node = False
         self.outcome = Outcome()
 
     def preview(self) -> Outcome:
@@ -140,12 +139,10 @@ class Runner:
 
     def _plan(self) -> None:
         self._restored_ms = self._record.restored_ms
-        self._is_planned_at_node = False
         if not is_complete(self._home):
             steps = [self._joining_step()]
         elif self._machine.is_running():
             steps = self._plan_at_node()
-            self._is_planned_at_node = True
         elif self._options.starts_node:
             steps = [ready("this node", "start it", Action(START))]
         else:
@@ -184,11 +181,8 @@ class Runner:
                     # The run succeeds, so the operator takes the earlier files to be replaced.
                     self._save(replace(record, accepted="", allowed=()))
                 return False
-            record = record.accepting(self._desired, self._restored_ms, now_ms())
+            record = record.accepting(self._desired, self._restored_ms)
             outcome.is_accepted = True
-        if self._is_planned_at_node:
-            listed = (step for step in outcome.steps if step.status is not Status.UNLISTED)
-            record = record.listing(step.subject for step in listed)
         held = {step.subject: step.after for step in outcome.steps if step.status is Status.HOLDS}
         codes = (step.code for step in outcome.steps if step.code in self._options.allowed)
         self._save(
@@ -196,7 +190,6 @@ class Runner:
                 record,
                 allowed=tuple(dict.fromkeys((*record.allowed, *codes))),
                 held={**record.held, **held},
-                doubted=tuple(subject for subject in record.doubted if subject not in held),
             )
         )
         return True

@@ -7,6 +7,7 @@ import pytest
 from hive.apply.invites import pinned_invite
 from hive.apply.observed import Observed
 from hive.apply.planning import plan
+from hive.apply.printing import as_file
 from hive.apply.record import Delivery, Record
 from hive.apply.steps import Status
 from hive.errors import ConfigError
@@ -217,6 +218,7 @@ def test_a_restored_voter_is_told_to_retire_its_original_only_if_that_is_away(
     [
         ("", state(log={"voters": [voter("acme-1")]}), Status.READY),
         ("", state(log={"voters": [voter("acme-1"), voter("acme-2")]}), Status.GUARDED),
+        ("", state(log={"voters": [voter("acme-1")], "former_voters": ["bell-1"]}), Status.GUARDED),
         ("faults = 0", state(log={"faults": 1}), Status.GUARDED),
         ('freshness_issuers = ["bell"]', state(), Status.GUARDED),
         ("", state(log={"enabled": False, "voters": []}), Status.MANUAL),
@@ -266,6 +268,19 @@ def test_a_vote_against_a_proposal_counts_after_its_expiry(steps, approves, stat
     expired = {"id": "p1", "namespace": "acme/x", "state": "expired", "source": source}
     expired["votes"] = [{"by": "acme", "approves": approves}]
     assert unsettled(steps(text, state(policy_actions=[expired]))) == {"policy acme/x": status}
+
+
+def test_an_unreadable_policy_is_not_printed_and_can_be_replaced(steps):
+    active = {"namespace": "acme/x", "state": "active", "epoch": 1, "source": "later syntax"}
+    observed = state(policies=[active | {"settings": {"unreadable": "line 1: unknown syntax"}}])
+    assert unsettled(steps(as_file(observed, 1, ""), observed)) == {}
+    assert unsettled(steps(with_policy("")[1], observed)) == {"policy acme/x": Status.GUARDED}
+
+
+def test_a_policy_that_replaces_a_residency_setting_is_guarded(steps):
+    text = with_policy('regions = ["us-*"]')[1]
+    observed = state(residencies=[("acme", ("eu-*",))])
+    assert unsettled(steps(text, observed)) == {"policy acme/x": Status.GUARDED}
 
 
 def test_a_policy_that_cannot_be_proposed_is_refused_before_any_step(steps):

@@ -102,8 +102,8 @@ def test_a_home_refuses_older_or_changed_files_of_either_kind(tmp_path):
         return read_files([tmp_path / "federation.toml", tmp_path / "private.toml"])
 
     shared = file_text(revision=2)
-    accepted = record.Record().accepting(both(shared, PRIVATE), 0, 0)
-    record.save(tmp_path, accepted.accepting(read(tmp_path, shared), 0, 0))
+    accepted = record.Record().accepting(both(shared, PRIVATE), 0)
+    record.save(tmp_path, accepted.accepting(read(tmp_path, shared), 0))
     stored = record.load(tmp_path, FEDERATION)
     stored.require_not_older(both(shared, PRIVATE.replace("= 7", "= 8")))
     for files, message in [
@@ -116,28 +116,3 @@ def test_a_home_refuses_older_or_changed_files_of_either_kind(tmp_path):
     (tmp_path / "apply.json").write_text('{"format": 1}')
     with pytest.raises(StoreError, match="damaged"):
         record.load(tmp_path, FEDERATION)
-
-
-def test_a_private_file_that_comes_later_is_doubted_after_a_restore_too(tmp_path):
-    alone = read(tmp_path, file_text(), private=PRIVATE)
-    both = read_files([tmp_path / "federation.toml", tmp_path / "private.toml"])
-    late_ms = 5 + record.DOUBT_MS
-    restored = record.Record().accepting(alone, 5, 5).listing(["root"])
-    assert not restored.doubts("member dale", alone, 5, late_ms)
-    assert restored.doubts("agent scribe", both, 5, late_ms)
-    restored = restored.accepting(both, 5, late_ms).listing(["agent scribe"])
-    assert restored.doubts("agent scribe", both, 5, late_ms)
-    assert not restored.doubts("agent new", both, 5, late_ms)
-
-
-def test_accepting_an_old_file_after_a_restore_does_not_end_the_doubts(tmp_path):
-    old, stale, new = (read(tmp_path, file_text(revision=number)) for number in (1, 2, 3))
-    late_ms = 5 + record.DOUBT_MS
-    restored = record.Record().accepting(old, 5, 6).listing(["root"])
-    assert restored.doubts("agent scribe", stale, 5, 7)
-    restored = restored.accepting(stale, 5, 7)  # while the node is stopped
-    assert restored.doubts("agent scribe", stale, 5, 7)
-    restored = restored.listing(["root", "agent scribe"])
-    assert restored.doubts("agent scribe", new, 5, late_ms)
-    assert not restored.doubts("agent new", new, 5, late_ms)
-    assert not record.Record().doubts("agent new", new, 0, 7)

@@ -189,6 +189,18 @@ def test_a_reverted_home_needs_a_new_acceptance_and_allows_nothing(in_world, tmp
         outcome = await team.apply("acme", desired)
         assert (step_of(outcome.steps, "agent scribe").status, outcome.done) == (Status.GUARDED, [])
 
+        # Every later file is doubted too. One code allows all of its additions, but only once.
+        agent = 'agents.{} = {{ allow = ["acme=recall"], token = true }}\n'.format
+        desired = await team.file(revision=2, acme=agent("ada") + agent("bob"))
+        (code,) = {step.code for step in (await team.apply("acme", desired)).steps if step.code}
+        assert (await team.apply("acme", desired, allowed=[code])).is_complete
+        token = (tmp_path / "acme/ada.token").read_text().strip()
+        await world.call("acme-1", "token_revoke", id=token)
+        assert not (await team.apply("acme", desired, allowed=[code])).done
+        desired = await team.file(revision=3, acme=agent("scribe"))
+        outcome = await team.apply("acme", desired, allowed=[code])
+        assert (step_of(outcome.steps, "agent scribe").status, outcome.done) == (Status.GUARDED, [])
+
     in_world(scenario, **ALONE)
 
 
@@ -292,6 +304,29 @@ def test_a_holder_does_not_sign_what_it_rejected_at_another_node(
         await team.apply("corp", desired, allowed=[step_of(outcome.steps, subject).code])
         assert not (await team.apply("acme", desired)).done
         await team.converge(desired, allows=True)
+
+    in_world(scenario, **FOUNDED)
+
+
+def test_a_holder_does_not_admit_a_newcomer_that_it_rejected(in_world, tmp_path):
+    async def scenario(world):
+        team = Operators(world, tmp_path)
+
+        async def ask(attempt):
+            members = ORGS | {"dale": f"attempt = {attempt}"}
+            desired = await team.file(SHARED, revision=1 + attempt, **members)
+            for org in ("acme", "dale"):
+                await team.apply(org, desired)
+            return desired
+
+        await ask(1)
+        for node in ("bell-1", "corp-1"):
+            await world.call(node, "org_reject", name="dale")
+        desired = await ask(2)
+        step = step_of((await team.apply("bell", desired)).steps, "member dale")
+        assert step.risks == ("this organisation rejected an equal request",)
+        assert step.status is Status.GUARDED
+        assert (await team.apply("bell", desired, allowed=[step.code])).done
 
     in_world(scenario, **FOUNDED)
 

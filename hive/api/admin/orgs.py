@@ -19,6 +19,7 @@ from hive.api.charters import describe_change
 from hive.api.hosts.invites import warn_of_personal_memories
 from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import ConfigError, HiveError, MalformedFrame, NotFound, NotPermitted, StateError
+from hive.federation.cards import Card
 from hive.federation.file import Founded, lineage, newest
 from hive.federation.invites import (
     ATTEMPT_MAX,
@@ -34,6 +35,7 @@ from hive.federation.requests import (
     EXPIRED,
     GRANT,
     JOIN,
+    OPPOSED,
     PENDING,
     REASON_BYTES_MAX,
     REJECTED,
@@ -48,6 +50,7 @@ from hive.federation.requests import (
     fingerprint_of,
     is_same_fingerprint,
     member,
+    org_fingerprint,
     org_of,
     owners_of,
     require_available,
@@ -287,7 +290,7 @@ async def org_reject(
     vote = Vote(request=located.request.id, reason=reason)
     located = await _send(node, located, vote, REJECTED)
     ledger = node.identity.org_requests.ledger
-    if located.sponsor != ledger.org_name and located.request.kind in (GRANT, ROOT, VOTERS):
+    if located.sponsor != ledger.org_name and located.request.kind in (JOIN, GRANT, ROOT, VOTERS):
         await ledger.record_opposition(located.request)
     await deliver_to_standbys(call, OrgRequests.name)
     return request_view(node, located)
@@ -594,6 +597,10 @@ def request_view(node: Node, located: Located) -> View:
     if request.kind == GRANT:
         with suppress(MalformedFrame):  # reported as the `problem` below
             view["adds"] = _additions(read_grant(request.card))
+    if request.kind == JOIN and request.state in (REJECTED, OPPOSED):
+        with suppress(MalformedFrame):  # another node's request can be invalid
+            card = Card.from_body_untrusted(request.card)
+            view["rejected_fingerprint"] = org_fingerprint(founded.state.federation, card)
     if request.state != PENDING:
         return view
     try:

@@ -8,10 +8,11 @@ keep it from undoing that. Each makes the step need `--allow`:
 
 1. The federation's own history shows a removal, such as an earlier root or a revoked node.
 2. The home's record shows that the subject held before.
-3. The node was restored, so that it may lack that history and that record.
+3. The node was restored, so that it may lack that history and that record. This never ends, because
+   any later file can still list what was removed. All steps without another risk share one code.
 
-A step's code covers the state that it changes, so it allows that change only once. Each action also
-names that state, and its operation fails if it has changed since the plan was made.
+Any other code covers the state that it changes, so it allows that change only once. Each action
+also names that state, and its operation fails if it has changed since the plan was made.
 """
 
 from __future__ import annotations
@@ -96,13 +97,13 @@ def _checked(
     if step.action.secret_file and not has_secrets_folder:
         return manual(step.subject, f"pass --secrets DIR, which receives {step.action.secret_file}")
     risks = step.risks
-    if record.doubts(step.subject, context.desired, own["restored_ms"], context.now_ms):
-        risks += ("it may have been removed while this node was lost",)
-    elif record.held.get(step.subject) == step.after:
+    if record.held.get(step.subject) == step.after:
         risks += ("it held before, and has changed since",)
+    change = (step.subject, step.before, step.after) if risks else ()
+    if own["restored_ms"]:
+        risks += ("this node was restored, and cannot know whether it was removed before that",)
     if not risks:
         return step
-    change = step.subject, step.before, step.after
     code = code_of("allow", context.desired.digest, own["restored_ms"], change)[:19]
     status = Status.READY if code in allowed else Status.GUARDED
     return replace(step, status=status, risks=risks, code=code)

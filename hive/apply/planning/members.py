@@ -76,11 +76,19 @@ def _admission(context: Context, subject: str, member: Member) -> Step:
     if equal := join_requests(context, member):
         if not context.is_holder:
             return context.waiting_for_holders(subject, equal)
+        rejections = sum(
+            each.get("rejected_fingerprint") == equal[0]["fingerprint"]
+            for each in context.rejected(JOIN)
+            if context.own.name in each.get("rejected_by", ())
+        )
+        risks = _admission_risks(member)
+        risks += ["this organisation rejected an equal request"] if rejections else []
         return context.without_vote(subject, equal, "") or ready(
             subject,
             f"approve its request to join, with the id {member.id}",
             _approval(context, equal),
-            risks=_admission_risks(member),
+            risks=risks,
+            before=str(rejections) if rejections else "",
             after=_terms(member),
         )
     if member.invited_by == context.own.name:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from hive.apply.desired import DesiredPolicy, Line, code_of
-from hive.apply.observed import Row, was_refused
+from hive.apply.observed import Row, is_unreadable, was_refused
 from hive.apply.planning.context import Context
 from hive.apply.reading import policy_errors_at
 from hive.apply.steps import Action, Status, Step, holds, manual, ready, waiting, waiting_for
@@ -56,9 +56,10 @@ def policy_steps(context: Context, *, voters_hold: bool) -> Iterator[Step]:
 def _require_proposable(context: Context, wanted: DesiredPolicy, active: Row | None) -> None:
     """The checks that only a new policy must pass. Raises `ConfigError`."""
     policy, members = wanted.policy, context.desired.members
+    replaced = document.parse(active["source"]) if active and not is_unreadable(active) else None
     with policy_errors_at(wanted.start):
         document.check_new(policy.source)
-        dead_rules.require_none(policy, document.parse(active["source"]) if active else None)
+        dead_rules.require_none(policy, replaced)
         if not _proposers(context, policy):
             problem = f"no member of the file owns {policy.namespace}"
             hint = "correct it, or add it to its owner's `namespaces`"
