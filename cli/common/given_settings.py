@@ -39,15 +39,22 @@ def parse_settings(
     return settings
 
 
-def check_settings(session: Session, settings: Mapping[str, Any]) -> None:
-    """Raises `ConfigError` if the home's settings would be invalid with these."""
+def check_settings(session: Session, settings: Mapping[str, Any], *, is_up: bool = False) -> None:
+    """Raises `ConfigError` if the home's settings would be invalid with these.
+
+    Unless `is_up`, the node's environment may differ from this one, and supply a certificate.
+    """
     from hive.node import config
     from hive.node.home import Home
 
     home = Home(session.home)
-    if settings:
-        stated = config.stated(home.config_file if home.exists else None)
-        config.NodeConfig(**{**stated, **settings})
+    if not settings:
+        return
+    stated = config.stated(home.config_file if home.exists else None)
+    wanted = config.NodeConfig(**{**stated, **settings})
+    if is_up and settings.get("http"):
+        has_tls = bool(wanted.http_cert_file or wanted.http_key_file)
+        config.require_protected_http(wanted.http, has_tls or wanted.http_behind_proxy)
 
 
 def save_settings(session: Session, settings: Mapping[str, Any]) -> bool:

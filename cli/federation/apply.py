@@ -111,7 +111,7 @@ def apply(
     desired = read_files(files)
     _require_digest(desired, accept)
     settings = parse_settings(assignments, with_options=("name", "agent"))
-    check_settings(session, settings)
+    check_settings(session, settings, is_up=is_up)
     codes = [code.strip().lower() for code in allowed]
     options = Options(allowed=codes, secrets=secrets, starts_node=is_up)
     with LocalMachine(

@@ -167,7 +167,7 @@ def init(
     from hive.node.home import Home, require_vacant
 
     settings = parse_settings(assignments, with_options=("name", "agent"))
-    check_settings(session, settings)
+    check_settings(session, settings, is_up=is_up)
     founding |= {"agent_name": agent, "bootstrap": bootstrap}
     warn_of_foreign_home(session)
     if if_missing:

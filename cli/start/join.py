@@ -179,7 +179,7 @@ def join(
     else:
         refuse_flags("with --move, which keeps the home's settings", "--set")
     settings = parse_settings(assignments, with_options=("name", "agent", "proxy"))
-    check_settings(session, settings)
+    check_settings(session, settings, is_up=is_up)
     is_member = has_joined(session, text)
     if is_member and read_token(text)[0] == STANDBY:
         promote(session, text, settings, is_up=is_up, is_dry_run=dry_run)

@@ -84,7 +84,7 @@ def up(
     """
     is_new, passphrase = False, None
     settings = _address_settings(listen) | parse_settings(assignments)
-    check_settings(session, settings)
+    check_settings(session, settings, is_up=True)
     if invite is not None:
         from .first_start import bootstrap_addresses, join_if_new
 

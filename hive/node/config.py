@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import codecs
 import dataclasses
+import ipaddress
 import os
 import re
 import tomllib
@@ -476,6 +477,17 @@ def stated(path: Path | None, environment: Mapping[str, str] | None = None) -> d
     """The settings that a file and the environment name, without any defaults."""
     values = _from_file(path) if path else {}
     return values | _from_environment(os.environ if environment is None else environment)
+
+
+def require_protected_http(address: str, is_protected: bool) -> None:
+    """Raises `ConfigError` if HTTP at this address would expose tokens to a network."""
+    host, _ = parse_address(address)
+    if not (is_protected or ipaddress.ip_address(host).is_loopback):
+        raise ConfigError(
+            f"HTTP on {address} needs TLS, because it is not a loopback address",
+            hint="set http_cert_file and http_key_file in config.toml, or set "
+            "http_behind_proxy = true if a proxy terminates TLS",
+        )
 
 
 def proxy_from(setting: str, no_proxy: tuple[str, ...] = ()) -> Proxy | None:

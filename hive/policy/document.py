@@ -373,15 +373,21 @@ def from_cedar(rules: str, namespace: str) -> str:
 
 
 def from_settings(
-    residency: Mapping[str, tuple[str, ...]], retention_days: Mapping[str, int]
+    residency: Mapping[str, tuple[str, ...]],
+    retention_days: Mapping[str, int],
+    private: Collection[str] = (),
 ) -> list[str]:
-    """One policy file for each prefix in a node's settings, outermost first."""
+    """One policy file for each prefix in a node's settings, outermost first.
+
+    Writes under the `private` prefixes still need no voters, as under the settings.
+    """
     sources = []
     for prefix in sorted({*residency, *retention_days}):
         values = {
             "namespace": prefix,
             "regions": residency.get(prefix),
             "retention_days": retention_days.get(prefix),
+            "keep_without_voters": prefix in private,
         }
         sources.append("".join(f"{k} = {json.dumps(v)}\n" for k, v in values.items() if v))
     return sources

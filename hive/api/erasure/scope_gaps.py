@@ -39,7 +39,7 @@ _EXPLANATIONS: Final = {
     Cause.OUTSIDE_INTEREST: "this node's `interest` does not cover it; repeat the request on a "
     "node that replicates it",
     Cause.CATCHING_UP: "this node is still catching up; repeat the request when `hive status` "
-    "shows that it has finished",
+    "shows that it has finished, or on another node if `hive doctor` reports `policy_unreadable`",
     Cause.DAMAGED: "some entries are damaged; run `hive repair`, and repeat the request",
     Cause.OVER_QUOTA: "this node had no room for some entries; raise the limit that `hive doctor` "
     "names, and repeat the request",

@@ -250,7 +250,8 @@ async def policy_from_settings(call: Call) -> Sources:
     names = [name for name in (*settings.residencies, *settings.lives_ms) if name not in existing]
     residency = {name: rules.regions(name) for name in names}
     days = {name: rules.life_ms(name) // DAY_MS for name in names}
-    return {"sources": document.from_settings(residency, days)[::-1]}
+    private = list(filter(call.node.access.is_private, names))
+    return {"sources": document.from_settings(residency, days, private)[::-1]}
 
 
 def _drafted(call: Call, source: str) -> Proposal:

@@ -8,7 +8,6 @@ version of hypercorn.
 
 from __future__ import annotations
 
-import ipaddress
 import socket
 import ssl
 from contextlib import AbstractAsyncContextManager
@@ -26,6 +25,7 @@ from hive.addresses import format_address, parse_address
 from hive.api.service import Api
 from hive.errors import ConfigError, TransportError
 from hive.node import clocks
+from hive.node.config import require_protected_http
 from hive.node.node import Node
 from hive.paths import read_path
 from hive.server.control import BACKLOG_COUNT, LAST_ANSWERS_S
@@ -148,12 +148,7 @@ class _Server:
 
 def _listen(address: str, is_protected: bool) -> socket.socket:
     host, port = parse_address(address)
-    if not (is_protected or ipaddress.ip_address(host).is_loopback):
-        raise ConfigError(
-            f"HTTP on {address} needs TLS, because it is not a loopback address",
-            hint="set http_cert_file and http_key_file in config.toml, or set "
-            "http_behind_proxy = true if a proxy terminates TLS",
-        )
+    require_protected_http(address, is_protected)
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
         bound = socket.create_server((host, port), family=family, backlog=BACKLOG_COUNT)

@@ -104,7 +104,9 @@ def test_settings_convert_and_are_not_loosened_by_accident(org, monkeypatch):
     monkeypatch.setenv("HIVE_RETENTION", "org=30")
     assert "would replace" in org.type("policy", "propose", example("eu-residency")).stderr
     org.ask("policy", "propose", "--from-settings", "--approve")
-    effective = org.ask("policy", "show", "org/eu/hr")["effective"]
+    shown = org.ask("policy", "show", "org/eu/hr")
+    assert [each["settings"]["keep_without_voters"] for each in shown["policies"]] == [True, True]
+    effective = shown["effective"]
     assert (effective["regions"], effective["retention_days"]) == (["eu-west"], 30)
     moved = 'namespace = "org/eu%s"\nregions = "us-*"'
     assert "no region could hold" in org.type("policy", "diff", "-", stdin=moved % "").stderr

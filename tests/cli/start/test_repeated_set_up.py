@@ -63,6 +63,7 @@ def test_settings_need_no_edit_and_a_running_node_must_have_them(world, monkeypa
     unchanged(world, "acme", "up --detach")
     world.fails("acme", f"up --detach --http {address()}", 5, "other settings: http")
     world.fails("acme", "up --detach --set outbox=false", 5, "other settings: outbox")
+    world.fails("acme", "up --detach --set http=0.0.0.0:7480", 2, "needs TLS")
     assert Path("acme/config.toml").read_text() == written
     Path("acme/config.toml").write_text(written.replace("b.example", "c.example"))
     world.fails("acme", "up --detach", 5, "other settings: http_hosts")
