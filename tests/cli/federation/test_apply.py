@@ -35,6 +35,7 @@ def test_a_file_is_printed_edited_accepted_and_applied(world):
     assert "this node: it is not running" in outputs[3][1]
     assert Path("out/scribe.token").read_text().strip() not in str(outputs)
     world.up("bell")
+    world.settle()
     assert world.nodes["bell"].settings.outbox
     assert not world.ask("bell", f"apply {file}")["changed"]
 
