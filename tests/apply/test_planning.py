@@ -73,8 +73,8 @@ def state(*, own="acme", orgs=None, root=(ORGS, 2), log=(), keys=(), **fields):
 
 @pytest.fixture
 def steps(tmp_path):
-    def make(text, observed, record=None, allowed=()):
-        options = {"now_ms": 1_000, "allowed": allowed, "has_secrets_folder": True}
+    def make(text, observed, record=None, allowed=(), has_secrets_folder=True):
+        options = {"now_ms": 1_000, "allowed": allowed, "has_secrets_folder": has_secrets_folder}
         return plan(read(tmp_path, text), observed, record or Record(), **options)
 
     return make
@@ -306,6 +306,15 @@ def test_the_hint_for_a_replaced_policy_names_a_file_that_policy_diff_reads(step
         file_text(f'{VOTERS}policies = ["x.toml"]\n')
     )
     assert "save its `source` to a file" in hint(inline)
+
+
+def test_a_retired_node_is_shown_as_guarded_before_a_secrets_folder_is_asked_for(steps):
+    text = file_text(acme='nodes.acme-2 = { role = "standby" }')
+    observed = state(nodes=[node("acme-1"), node("acme-2", state="retired")])
+    step = step_of(steps(text, observed, has_secrets_folder=False), "node acme-2")
+    assert step.status == Status.GUARDED
+    allowed = steps(text, observed, allowed=[step.code], has_secrets_folder=False)
+    assert "pass --secrets" in step_of(allowed, "node acme-2").text
 
 
 def test_a_node_is_compared_and_a_cancelled_invite_is_not_made_again(steps):

@@ -94,16 +94,18 @@ def _checked(
     if own["may_lack_revocations"]:
         text = "this node was restored, and may lack revocations; see `hive doctor`"
         return replace(waiting(step.subject, text), command="hive confirm-revocations")
-    if step.action.secret_file and not has_secrets_folder:
-        return manual(step.subject, f"pass --secrets DIR, which receives {step.action.secret_file}")
+    secret_file = step.action.secret_file
     risks = step.risks
     if record.held.get(step.subject) == step.after:
         risks += ("it held before, and has changed since",)
     change = (step.subject, step.before, step.after) if risks else ()
     if own["restored_ms"]:
         risks += ("this node was restored, and cannot know whether it was removed before that",)
-    if not risks:
-        return step
-    code = code_of("allow", context.desired.digest, own["restored_ms"], change)[:19]
-    status = Status.READY if code in allowed else Status.GUARDED
-    return replace(step, status=status, risks=risks, code=code)
+    if risks:
+        code = code_of("allow", context.desired.digest, own["restored_ms"], change)[:19]
+        step = replace(step, risks=risks, code=code)
+        if code not in allowed:
+            return replace(step, status=Status.GUARDED)
+    if secret_file and not has_secrets_folder:
+        return manual(step.subject, f"pass --secrets DIR, which receives {secret_file}")
+    return step
