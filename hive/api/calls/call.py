@@ -588,8 +588,15 @@ class Call:
     def quote(self, held: Held) -> Delta:
         """A delta as it may be shown, for a result that carries it encoded, as a bundle does."""
         delta = self.node.retention.as_of_now(held).delta
-        if delta.body:
-            self.quoted[delta.id.hex()] = delta.header.namespace
+        if not delta.body:
+            return delta
+        namespace = delta.header.namespace
+        if not self._operator_may_read(namespace):
+            raise StateError(
+                f"this node cannot read a policy of {namespace}, so it exports nothing from it",
+                hint="use another node; `hive doctor` says how to repair this one",
+            )
+        self.quoted[delta.id.hex()] = namespace
         return delta
 
     def reset_audit(self) -> None:

@@ -97,6 +97,10 @@ def test_it_serves_nothing_but_applies_forgets_and_a_replacement(
         assert "cannot read a policy" in str((await world.call(OLDER, "list"))["warnings"])
         with pytest.raises(HiveError):
             await world.call(OLDER, "get", id=kept)
+        for arguments in ({"namespace": VAULT}, {"ids": [kept]}):
+            with pytest.raises(HiveError):
+                await world.call(OLDER, "bundle", **arguments)
+        assert not (await world.call(OLDER, "subject_export", term="Kept"))["entries"]
         with pytest.raises(Refused, match="cannot read a policy"):
             await world.call(OLDER, "remember", text="Unchecked", namespace=VAULT)
         assert not world.node(OLDER).access.may_hold(world.node(VOTER).own.peer, VAULT)
