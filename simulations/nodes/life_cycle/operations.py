@@ -17,9 +17,11 @@ TOPICS_WITHOUT_MEMORIES: Final[Mapping[str, str]] = {
     "admin.keys": "keys and their custody",
     "admin.monitoring": "counters and health",
     "admin.dashboard_health": "counters and health",
+    "admin.nodes": "it lists nodes and their rights",
     "admin.orgs": "membership",
     "admin.tokens": "tokens",
     "admin.trust": "identities",
+    "admin.voter_requests": "the governance log holds no memory",
     "credentials.workloads": "sign-in rules",
     "policy.upgrade": "only reports the formats",
 }
