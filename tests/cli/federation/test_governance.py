@@ -14,7 +14,7 @@ from tests.support.cli.shell import Laptop
 
 def test_a_laptop_is_its_own_voter_and_its_log_verifies_offline(laptop, tmp_path):
     assert "not enabled" in laptop.type("governance", "status").stdout
-    assert laptop.ask("governance", "enable") == {"generation": 1, "index": 1}
+    assert laptop.ask("governance", "enable") == {"generation": 1, "index": 1, "changed": True}
     assert "already" in laptop.type("governance", "enable").stdout
     index = laptop.ask("governance", "probe")["index"]
     status = laptop.ask("governance", "status")
