@@ -12,6 +12,7 @@ SUBJECTS = {
     "docs/agents/own-key.md": "key=",
     "docs/compliance/policies.md": "toml",
     "docs/operate/deployment.md": "systemd",
+    "docs/operate/deployment.md#ansible": "playbook",
     "docs/operate/postgres.md": "postgres_url",
     "docs/operate/production.md": "hive token create",
     "docs/operate/production.md#replace-a-stolen-standby": "rotate issuer",

@@ -191,7 +191,7 @@ def _count_replication(
             items = [{"text": f"{text} at valve {valve}"} for valve in range(size)]
             writer.member.call("remember_many", items=items, **options)
 
-    counts = {}
+    counts: dict[str, int] = {}
     counters = [writer.counter, receiver.counter]
     with receiver.running():
         members = [writer.member, receiver.member]
