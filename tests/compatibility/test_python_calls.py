@@ -6,7 +6,7 @@ of the operation in both versions.
 
 import pytest
 
-from simulations.benchmarks.single_node.python_calls import call_lines, count_calls
+from simulations.benchmarks.fixtures.python_calls import call_lines, count_calls
 from tests.compatibility.release import LAST_RELEASE, ROOT
 from tests.simulations.benchmarks.helpers import program_in
 

@@ -45,7 +45,7 @@ from hive.node import clocks
 from ..fixtures.call_counter import CallCounter
 from ..fixtures.homes import COMMONS, READY_S, found_homes, running
 from ..fixtures.program import programs
-from ..single_node.python_calls import Counts, by_operation, call_lines
+from ..fixtures.python_calls import Counts, by_operation, call_lines
 from .flood_service import IDLE_COST_GOAL, NOTES, Pair, ServiceFigures, idle_calls, idle_cpu_ms
 
 RATIO_GOAL: Final = 2.0

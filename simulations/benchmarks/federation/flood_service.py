@@ -24,8 +24,8 @@ from hive.testbed.docstrings import docstrings
 from ..fixtures.call_counter import CallCounter
 from ..fixtures.homes import found_homes
 from ..fixtures.program import cpu_s, run
+from ..fixtures.python_calls import calls_per_round
 from ..fixtures.recall_load import RecallLoad
-from ..single_node.python_calls import calls_per_round
 
 ANSWERED_GOAL: Final = 0.7
 QUIET_GOAL: Final = 5.0

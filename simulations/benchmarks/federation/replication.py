@@ -54,7 +54,7 @@ from hive.testbed.docstrings import docstrings
 
 from ..fixtures.pairs import HivePair, HypercorePair, Pair
 from ..fixtures.program import cpu_s, programs
-from ..single_node.python_calls import Counts, call_lines, count_replicated_writes
+from ..fixtures.python_calls import Counts, call_lines, count_replicated_writes
 from .load_curve import measure_curve
 from .load_report import CurveReport
 from .sustained_rate import SustainedReport, measure_sustained

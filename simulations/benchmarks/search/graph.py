@@ -42,7 +42,7 @@ from hive.wire.randomness import Stream
 from ..fixtures.call_counter import CallCounter
 from ..fixtures.pattern_queries import PatternReport, measure_patterns
 from ..fixtures.program import cpu_s, init_home, peak_resident_bytes, programs, run
-from ..single_node.python_calls import Counts, call_lines, calls_per_round
+from ..fixtures.python_calls import Counts, call_lines, calls_per_round
 
 PAGE_COUNT: Final = 100
 TURN_LINK_COUNT: Final = 512

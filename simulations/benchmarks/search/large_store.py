@@ -23,9 +23,9 @@ from hive.wire.randomness import Stream
 
 from ..fixtures.call_counter import CallCounter
 from ..fixtures.program import BASELINE_GOAL, cpu_s, heap_bytes, programs
+from ..fixtures.python_calls import Counts, by_operation, call_lines, calls_per_round
 from ..fixtures.search_peers import LANCEDB_CUSTOMERS, SearchPeer, search_peer
 from ..fixtures.shared_store import BATCH_COUNT, CUSTOMER_COUNT, TAG_COUNT, SharedStore, repeating
-from ..single_node.python_calls import Counts, by_operation, call_lines, calls_per_round
 
 TURN_COUNT: Final = 5
 """Recalls that one system answers before the next has its turn."""

@@ -48,9 +48,10 @@ from hive.node.home import initialise
 
 from ..fixtures.homes import running
 from ..fixtures.program import cpu_s, resident_bytes
+from ..fixtures.sample_texts import memories
 from ..fixtures.search_peers import CHROMADB, search_peer
 from .large_store import LargeStoreReport, measure_large
-from .recall import Latency, memories
+from .recall import Latency
 
 P95_GOAL_MS: Final = 10.0
 RATIO_GOAL: Final = 1.5

@@ -22,8 +22,8 @@ from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import VECTORS_DIRECTORY, SearchIndex, SearchIndexConfig, index_version
 from hive.search.storage.hnsw import VectorsConfig
 from hive.search.storage.vectors import VectorIndex
-from hive.testbed.docstrings import docstrings
-from hive.wire.randomness import Stream
+
+from ..fixtures.sample_texts import memories
 
 NEAREST = 10
 BIG, RARE = "bench/big", "bench/rare"
@@ -127,18 +127,6 @@ def measure(memories_count: int = 100_000, queries_count: int = 500) -> RecallRe
     return RecallReport(
         memories_count, rebuild_s, restart_s, hybrid, exact, rare, found, ours, bare, recalled
     )
-
-
-def memories(count: int, queries_count: int) -> tuple[list[str], list[str]]:
-    """Deterministic test data: memories of two sentences each, and single sentences as queries."""
-    documents = docstrings()
-    sentences = [part for each in documents for part in each.rest.split(". ") if len(part) > 30]
-    stream = Stream(b"bench", "recall")
-    pool = len(sentences)
-    texts = [
-        f"{sentences[stream.below(pool)]}. {sentences[stream.below(pool)]}" for _ in range(count)
-    ]
-    return texts, [documents[stream.below(len(documents))].sentence for _ in range(queries_count)]
 
 
 def _build(directory: Path, embedder: StaticEmbedder, texts: Sequence[str]) -> None:

@@ -13,8 +13,8 @@ from hive.testbed.docstrings import docstrings
 from hive.wire.randomness import Stream
 
 from ..fixtures.peers.store import PAGE_COUNT
+from ..fixtures.sample_texts import memories
 from .question_sets import Collection, Question, Text, read_locomo
-from .recall import memories
 
 WARM_UP_COUNT: Final = 5
 """Calls of each kind that are not timed."""

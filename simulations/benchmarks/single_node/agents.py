@@ -34,8 +34,8 @@ from ..fixtures.call_counter import CallCounter
 from ..fixtures.homes import found_homes
 from ..fixtures.population import populate
 from ..fixtures.program import cpu_s, programs, resident_bytes
+from ..fixtures.python_calls import Counts, call_lines
 from ..fixtures.turns import Process, started, take_turns, text_of
-from .python_calls import Counts, call_lines
 
 START_GOAL_S: Final = 3.0
 RESIDENT_GOAL_MB: Final = 500

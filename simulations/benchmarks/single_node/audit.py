@@ -21,8 +21,8 @@ from hive.errors import StateError
 from hive.node.home import initialise
 
 from ..fixtures.program import THIS_VERSION
+from ..fixtures.sample_texts import memories
 from ..fixtures.serving import ServingNode
-from ..search.recall import memories
 
 ADDED_GOAL: Final = 0.25
 BATCH_COUNT: Final = 1_000

@@ -80,14 +80,14 @@ from ..federation import replication, write_cost
 from ..federation.steady_writes import SteadyRun, measure_steady
 from ..fixtures.mcp_host import handshake_s
 from ..fixtures.program import BASELINE_GOAL, init_home, programs
+from ..fixtures.python_calls import Counts, call_lines, count_calls
+from ..fixtures.sample_texts import memories
 from ..fixtures.serving import Sample, ServingNode
 from ..search.large_store import LargeStoreReport, measure_large
 from ..search.latency import BATCH_COUNT, numbered_item
-from ..search.recall import memories
 from ..search.side_by_side import Comparison, compare_calls
 from ..search.workload import make_workload
 from . import startup
-from .python_calls import Counts, call_lines, count_calls
 
 TURN_COUNT: Final = 15
 """Calls that one program answers before the next has its turn."""

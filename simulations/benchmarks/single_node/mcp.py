@@ -22,7 +22,7 @@ from hive.server.mcp.fitting import to_json
 from ..fixtures.call_counter import CallCounter
 from ..fixtures.mcp_host import connected, handshake_s
 from ..fixtures.program import BASELINE_GOAL, init_home, programs, run
-from .python_calls import Counts, call_lines
+from ..fixtures.python_calls import Counts, call_lines
 
 LEAN_GOALS: Final = {"definitions": 6_900, "ten_hits": 1_600, "largest": 20_000}
 PARTS: Final = (

@@ -29,7 +29,7 @@ from hive.client.client import connect
 from hive.errors import StateError
 from hive.node.home import initialise
 
-from ..search.recall import memories
+from ..fixtures.sample_texts import memories
 
 ADDED_GOAL_MS: Final = 3.0
 BASELINE: Final = "control socket"

@@ -24,8 +24,8 @@ from hive.errors import StateError
 from hive.testbed.loopback import free_addresses
 
 from ..fixtures.program import cpu_s, init_home, programs, run
+from ..fixtures.python_calls import Counts, call_lines, count_calls
 from ..fixtures.turns import Finished, run_in_turns, started, take_turns, text_of
-from .python_calls import Counts, call_lines, count_calls
 
 GOAL: Final = 1.0
 """A command must cost no more than the baseline's."""

@@ -22,8 +22,8 @@ from hive.errors import StateError
 
 from ..fixtures.call_counter import CallCounter
 from ..fixtures.program import init_home, programs
+from ..fixtures.python_calls import Counts, call_lines
 from ..fixtures.turns import run_in_turns
-from .python_calls import Counts, call_lines
 
 GOAL_RATIO: Final = 3
 """Of a sync of changed rows to their first import."""
