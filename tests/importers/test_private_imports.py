@@ -169,6 +169,22 @@ def test_the_entities_of_an_interrupted_import_stay_private(project, monkeypatch
     assert kinds_in(project.shared) == {"memory"}
 
 
+@pytest.mark.parametrize("is_shared_first", [False, True])
+def test_sharing_one_export_keeps_the_entities_of_another_private(project, is_shared_first):
+    line = '{"type": "entity", "name": "%s", "entityType": "plan", "observations": []}\n'
+    write("private.jsonl", line % "Dora Layoff")
+    write("public.jsonl", line % "Release")
+    if is_shared_first:
+        project.share()
+    project.type("import", "private.jsonl")
+    project.share()
+    project.type("import", "public.jsonl", "-n", project.shared)
+    project.share()
+    project.space.client.remember("Use tabs.", namespace=project.shared)
+    entries = project.space.client.log(namespace=project.shared)["entries"]
+    assert [entry["kind"] for entry in entries].count("entity") == 1
+
+
 def test_a_dispute_from_an_interrupted_import_stays_private(project, monkeypatch):
     client = project.space.client
     id = client.remember("Dora has joined.", namespace=project.private)["id"]
