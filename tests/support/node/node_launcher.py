@@ -3,7 +3,8 @@
 A line is a JSON object with `home`, `log` and optional conditions: `ahead_ms` (clock error),
 `file_bytes_max` (a full disk), `descriptor_count_max`, `passphrase` (passed through a
 descriptor) and `namespace` (a network namespace). With `join`, the arguments of an enrolment, the
-process only enrols. It prints "ready PID", "failed PID {error}" and "gone PID CODE".
+process only enrols. It prints "forked PID", "ready PID", "failed PID {error}" and "gone PID CODE".
+When stdin closes, it kills the nodes that still run.
 """
 
 from __future__ import annotations
@@ -111,6 +112,7 @@ def innermost(error: BaseException) -> BaseException:
 def child(wanted: dict[str, Any]) -> None:
     """Never returns."""
     code = 1
+    say("forked", os.getpid())
     try:
         be_a_node(wanted)
         code = 0
@@ -126,10 +128,11 @@ def child(wanted: dict[str, Any]) -> None:
         os._exit(code)
 
 
-def bury() -> None:
+def reap(running: set[int]) -> None:
     """Reaps the children that have exited and prints their exit codes."""
     try:
         while (found := os.waitpid(-1, os.WNOHANG))[0]:
+            running.remove(found[0])
             say("gone", found[0], os.waitstatus_to_exitcode(found[1]))
     except ChildProcessError:
         return
@@ -148,25 +151,29 @@ def main() -> None:
     gc.freeze()
     say("launcher")
     pending = b""
+    running: set[int] = set()
     while True:
         readable, _, _ = select.select([0, waking], [], [])
         if waking in readable:
             os.read(waking, 4_096)
-        bury()
+        reap(running)
         if 0 not in readable:
             continue
         chunk = os.read(0, 65_536)
         if not chunk:
+            for pid in running:
+                os.kill(pid, signal.SIGKILL)
             return
         *lines, pending = (pending + chunk).split(b"\n")
         for line in lines:
             if json.loads(line).get("http"):  # slow to import, so once and only if needed
                 import_module("hive.server.http.listener")
-            if os.fork() == 0:
+            if (pid := os.fork()) == 0:
                 signal.set_wakeup_fd(-1)
                 signal.signal(signal.SIGCHLD, signal.SIG_DFL)
                 os.close(0)
                 child(json.loads(line))
+            running.add(pid)
 
 
 if __name__ == "__main__":

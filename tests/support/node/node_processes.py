@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -31,7 +32,7 @@ class Process:
     home: Home
     pid: int
     log: Path
-    _launcher: Launcher
+    _exit_code: Future[int]
 
     def client(self) -> Client:
         client = connect(self.home.path)
@@ -39,7 +40,7 @@ class Process:
         return client
 
     def signal(self, number: int) -> None:
-        if self.pid not in self._launcher.gone:
+        if not self._exit_code.done():
             os.kill(self.pid, number)
 
     def kill(self) -> None:
@@ -53,9 +54,8 @@ class Process:
         return self.wait()
 
     def wait(self) -> int:
-        gone = self._launcher.gone
-        eventually(lambda: self.pid in gone, f"process of {self.home.path.name} is gone")
-        return gone[self.pid]
+        eventually(self._exit_code.done, f"process of {self.home.path.name} is gone")
+        return self._exit_code.result()
 
     @property
     def resident_bytes(self) -> int:
@@ -90,8 +90,8 @@ class Launcher:
         )
         LAUNCHERS[self._process.pid] = psutil.Process(self._process.pid)
         self._said: list[list[str]] = []
-        self.gone: dict[int, int] = {}
-        self._count = 0
+        self._exit_codes: dict[int, Future[int]] = {}
+        """For the latest node with each process id. A long session uses an id more than once."""
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
         eventually(lambda: self._said, "the launcher is up")
@@ -101,17 +101,20 @@ class Launcher:
         assert self._process.stdout is not None
         for line in self._process.stdout:
             words = line.decode().rstrip("\n").split(" ", 2)
-            if words[0] == "gone":
-                self.gone[int(words[1])] = int(words[2])
+            if words[0] == "forked":
+                self._exit_codes[int(words[1])] = Future()
+            elif words[0] == "gone":
+                self._exit_codes[int(words[1])].set_result(int(words[2]))
             else:
                 self._said.append(words)
 
     def close(self) -> None:
+        """Ends the launcher, which kills the nodes that still run."""
         assert self._process.stdin is not None
         self._process.stdin.close()
         del LAUNCHERS[self._process.pid]
         self._process.wait(60)
-        self._reader.join()
+        eventually(lambda: not self._reader.is_alive(), "no process holds the launcher's output")
         assert self._process.stdout is not None
         self._process.stdout.close()
 
@@ -126,7 +129,8 @@ class Launcher:
         words = eventually(lambda: self._said[:1], f"{home.path.name} is ready")[0]
         if words[0] == "failed":
             raise FailedToStart(json.loads(words[2]))
-        return Process(home, int(words[1]), log, self)
+        pid = int(words[1])
+        return Process(home, pid, log, self._exit_codes[pid])
 
 
 @contextmanager
