@@ -205,7 +205,9 @@ def _result(
     text += missed_text(missed, options.require_coverage)
     if outcome.violations:
         text.append(f"replay: {line}")
-        data |= {"replay": line, "smallest": shrink_finding(case, options.shrink_s)}
+        is_explained = outcome.measurements and outcome.measurements.is_link_too_slow
+        shrink_s = 0 if is_explained else options.shrink_s
+        data |= {"replay": line, "smallest": shrink_finding(case, shrink_s)}
         text += [text_of(data["smallest"])] if data["smallest"] else []
     return data, text
 

@@ -45,6 +45,8 @@ def text_rows(data: Figures) -> Iterator[Row]:
 
 def outcome_rows(data: Figures) -> Iterator[Row]:
     """What users saw: their writes, and the recovery."""
+    if congestion := data.get("congestion"):
+        yield from _congestion_rows(congestion)
     if "writes" in data:
         yield from _write_rows(data)
     if "delivery" in data:
@@ -99,6 +101,19 @@ def catch_up_text(catch_up: Figures) -> str:
     if catch_up["unfinished"]:
         parts.append(f"{catch_up['unfinished']:,} had not finished when the run ended")
     return "; ".join([*parts, f"most writes missed by a node: {catch_up['missed_writes_max']:,}"])
+
+
+def _congestion_rows(congestion: Figures) -> Iterator[Row]:
+    if congestion["is_too_slow"]:
+        yield "links", "too slow for this load: raise link_mbit_s, or write less"
+    yield (
+        "busiest link",
+        f"in use for {congestion['busiest_link_percent']:.0f}% of the inject phase",
+    )
+    yield (
+        "dropped by full queues",
+        f"{congestion['dropped_datagrams']:,} datagrams, {congestion['dropped_frames']:,} frames",
+    )
 
 
 def _write_rows(data: Figures) -> Iterator[Row]:

@@ -18,6 +18,8 @@ from .runs.statistics import percentile
 from .scopes import SCOPES
 
 INTERVAL_COUNT_MAX: Final = 60
+SATURATED_SHARE: Final = 0.9
+"""A link that is in use for this much of the inject phase is too slow for its load."""
 NODE_DOWN: Final = "node_down"
 """The reason for a write whose node was not running, or stopped before it answered."""
 CAUSES: Final = {
@@ -71,6 +73,16 @@ class CatchUp:
 
 
 @dataclass(frozen=True, slots=True)
+class Congestion:
+    """The load on links of a limited speed. The drops cover the whole run."""
+
+    busiest_share: float
+    """For how much of the inject phase the busiest link was in use, in one direction."""
+    dropped_datagram_count: int
+    dropped_frame_count: int
+
+
+@dataclass(frozen=True, slots=True)
 class NodeSample:
     """How much a node counts in a mean."""
 
@@ -118,9 +130,20 @@ class Measurements:
     samples: Mapping[str, NodeSample] | None = None
     """By node name. Without them, every node counts once and for the whole duration."""
     links: LinkUsage | None = field(default=None, compare=False)
+    congestion: Congestion | None = None
     catch_ups: Sequence[CatchUp] = ()
     copies_per_delivery: float | None = None
     """How often a node that stored a write received it, on average."""
+
+    @property
+    def is_link_too_slow(self) -> bool:
+        """Whether a link was saturated, or overflowed in a run that never converged."""
+        load = self.congestion
+        if load is None:
+            return False
+        has_overflowed = bool(load.dropped_datagram_count or load.dropped_frame_count)
+        is_stuck = has_overflowed and self.converged_us is None
+        return is_stuck or load.busiest_share >= SATURATED_SHARE
 
     def to_plain(self) -> dict[str, Any]:
         """The summary for JSON."""
@@ -151,6 +174,13 @@ class Measurements:
             kinds = links[ALL]["sent"]["by_kind"]
             data["bytes_by_kind_per_s"] = {
                 kind: rate["mean_per_s"] for kind, rate in kinds.items() if rate.get("mean_per_s")
+            }
+        if self.congestion:
+            data["congestion"] = {
+                "busiest_link_percent": 100 * self.congestion.busiest_share,
+                "dropped_datagrams": self.congestion.dropped_datagram_count,
+                "dropped_frames": self.congestion.dropped_frame_count,
+                "is_too_slow": self.is_link_too_slow,
             }
         if self.copies_per_delivery is not None:
             data["copies_per_delivery"] = self.copies_per_delivery

@@ -25,15 +25,13 @@ class NetworkConfig:
     """The properties of the network without any faults.
 
     `spread_ppm`: the mean of the exponential jitter, as a fraction of the base latency.
-    `uplink_bytes_per_second`: each entity's sending bandwidth; 0 is unlimited.
     """
 
     spread_ppm: int = 50_000
-    uplink_bytes_per_second: int = 0
 
     def __post_init__(self) -> None:
-        if min(self.spread_ppm, self.uplink_bytes_per_second) < 0:
-            raise ConfigError("neither spread nor bandwidth may be negative")
+        if self.spread_ppm < 0:
+            raise ConfigError("spread_ppm must not be negative")
 
 
 @dataclass(slots=True)
@@ -82,10 +80,8 @@ class Network:
         """Called with each packet, once its arrival is decided."""
         self._seed = seed
         self._spread_ppm = config.spread_ppm
-        self._uplink = config.uplink_bytes_per_second
         self._draws: dict[int, Draws] = {}
         self._active: dict[str, _ActiveFault] = {}
-        self._free_us: dict[int, int] = {}
         self._last_us: dict[tuple[int, int], int] = {}
         count = len(topology.regions)
         self._traffic = [[Traffic() for _ in range(count)] for _ in range(count)]
@@ -120,7 +116,7 @@ class Network:
     def packet(self, source: int, destination: int, bytes_count: int, now_us: int) -> Packet:
         """Computes when a datagram arrives, and whether it is lost, corrupted or duplicated."""
         size = bytes_count + HEADER_BYTES
-        at_us = self._arrival_us(source, destination, size, now_us)
+        at_us = self._arrival_us(source, destination, now_us)
         packet = Packet(source, destination, size, now_us, at_us, False)
         self._apply_faults(packet)
         if self.on_send is not None:
@@ -130,7 +126,7 @@ class Network:
     def frame(self, source: int, destination: int, bytes_count: int, now_us: int) -> Packet:
         """Computes when a stream frame arrives. If it is lost or corrupt, the stream breaks."""
         size = bytes_count + HEADER_BYTES
-        at_us = self._arrival_us(source, destination, size, now_us)
+        at_us = self._arrival_us(source, destination, now_us)
         packet = Packet(source, destination, size, now_us, at_us, True)
         self._apply_faults(packet)
         link = (source, destination)
@@ -139,14 +135,11 @@ class Network:
             self.on_send(packet)
         return packet
 
-    def _arrival_us(self, source: int, destination: int, size: int, now_us: int) -> int:
+    def _arrival_us(self, source: int, destination: int, now_us: int) -> int:
         base = self.topology.base_us(source, destination)
         draws = self._draws.get(source)
         if draws is None:
             draws = self._draws[source] = Draws(self._seed, "latency", entity_key(source))
-        if self._uplink:
-            free = max(now_us, self._free_us.get(source, 0)) + size * MILLION // self._uplink
-            self._free_us[source] = now_us = free
         return now_us + base + draws.waits(base * self._spread_ppm // MILLION)
 
     def _apply_faults(self, packet: Packet) -> None:

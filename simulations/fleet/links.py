@@ -51,17 +51,13 @@ class PlainLinks(Links):
             return
         size = len(sent.payload) + SEAL_BYTES
         packet = world.network.packet(node.number, other, size, world.now_us)
-        if packet.is_lost:
-            world.note("datagram lost")
-            return
-        datagram = Datagram(bytes([sent.kind]) + sent.payload)
-        world.put(packet.at_us - world.now_us, other, node.number, datagram)
+        self._carry_datagram(packet, Datagram(bytes([sent.kind]) + sent.payload))
 
     def _send_step(self, node: Node, other: int, step: int) -> None:
         world = self._world
         packet = world.network.frame(node.number, other, _STEP_BYTES[step], world.now_us)
         if not packet.is_lost:
-            world.put(packet.at_us - world.now_us, other, node.number, Datagram(bytes([step])))
+            self._carry_in_order(packet, Datagram(bytes([step])))
 
     def _accept_greeting(self, node: Node, effect: ev.AdmitContact) -> None:
         other = self._world.number_of(effect.peer)

@@ -7,7 +7,7 @@ from typing import Final
 from hive.protocol.settings.membership import SwimConfig
 
 CELL_SIZE_MAX: Final = SwimConfig().members_max
-_TABLES: Final = ("world", "phases", "users", "protocol", "events")
+_TABLES: Final = ("world", "region_link_mbit_s", "phases", "users", "protocol", "events")
 _NEED_THE_DHT: Final = ("world.small_dht", "phases.idle_s", "users.questions")
 FAULTS: Final = (
     "partition",

@@ -9,6 +9,7 @@ from hive.wire.clock import SECOND_US
 
 from ..engine.link_faults import Packet
 from ..engine.link_usage import CELL_SUPER_PEER, CLUSTER_SUPER_PEER, MEMBER, LinkUsage
+from ..engine.measurements import Congestion
 from .world.nodes import Node
 from .world.simulation import World
 from .world.traffic import RECEIVED_ONCE, kind_of
@@ -33,20 +34,35 @@ class LinkMeter:
         self._second = 0
         self._sent = _no_bytes()
         self._received = _no_bytes()
+        self._busy_us = [self._busy_times_us()]
+        """At the start and the end of the inject phase."""
         world.network.on_send = self._count
+        world.shaper.on_sent = self._count_sent
+        world.shaper.on_received = self._count_received
 
     def _count(self, packet: Packet) -> None:
+        """Counts a packet between unlimited links. The others count as they pass each link."""
+        if self._world.shaper.is_limited(packet.source, packet.destination):
+            return
         kind = kind_of(self._world.performing)
+        self._count_sent(packet, kind, packet.bytes_count, packet.sent_us)
+        if not packet.is_lost:
+            for at_us in (packet.at_us, *packet.copies_at_us):
+                self._count_received(packet, kind, packet.bytes_count, at_us)
+
+    def _count_sent(self, packet: Packet, kind: str, bytes_count: int, at_us: int) -> None:
+        second = (at_us - self._began_us) // SECOND_US
+        self._sent[second][packet.source, self._is_in_cell(packet)][kind] += bytes_count
+
+    def _count_received(self, packet: Packet, kind: str, bytes_count: int, at_us: int) -> None:
+        second = (at_us - self._began_us) // SECOND_US
+        depends_on_cell = kind not in RECEIVED_ONCE and self._is_in_cell(packet)
+        self._received[second][packet.destination, depends_on_cell][kind] += bytes_count
+
+    def _is_in_cell(self, packet: Packet) -> bool:
         place_of = self._world.network.topology.place
         here, there = place_of(packet.source), place_of(packet.destination)
-        is_in_cell = here.cluster == there.cluster and here.cell == there.cell
-        self._sent[self._second][packet.source, is_in_cell][kind] += packet.bytes_count
-        if packet.is_lost:
-            return
-        depends_on_cell = is_in_cell and kind not in RECEIVED_ONCE
-        for at_us in (packet.at_us, *packet.copies_at_us):
-            second = (at_us - self._began_us) // SECOND_US
-            self._received[second][packet.destination, depends_on_cell][kind] += packet.bytes_count
+        return here.cluster == there.cluster and here.cell == there.cell
 
     def end_second(self) -> None:
         """Must be called after each virtual second."""
@@ -74,9 +90,28 @@ class LinkMeter:
 
     def end_inject_phase(self) -> None:
         self.usage.duration_s = self._second
+        self._busy_us.append(self._busy_times_us())
 
     def stop(self) -> None:
-        self._world.network.on_send = None
+        world = self._world
+        world.network.on_send = world.shaper.on_sent = world.shaper.on_received = None
+
+    def _busy_times_us(self) -> list[float]:
+        queues = self._world.shaper.queues().values()
+        return [queue.busy_us(self._world.now_us) for link in queues for queue in link]
+
+    def congestion(self) -> Congestion | None:
+        """None if no link is limited, or if the inject phase did not end."""
+        shaper, duration_s = self._world.shaper, self.usage.duration_s
+        queues = [queue for link in shaper.queues().values() for queue in link]
+        if not queues or not duration_s:
+            return None
+        busiest_us = max(last - first for first, last in zip(*self._busy_us, strict=True))
+        return Congestion(
+            busiest_share=busiest_us / (duration_s * SECOND_US),
+            dropped_datagram_count=sum(queue.dropped_count for queue in queues),
+            dropped_frame_count=shaper.dropped_frame_count,
+        )
 
 
 def _no_bytes() -> _Bytes:

@@ -113,6 +113,7 @@ class Meter:
                 for node in self._world.nodes
             },
             links=self._links.usage,
+            congestion=self._links.congestion(),
             catch_ups=self.tracker.catch_ups(first.at_us),
             copies_per_delivery=self._copies_per_delivery(),
         )

@@ -209,6 +209,18 @@ def sample_notes(groups: Sequence[SettingSummary]) -> list[str]:
     return [f"{_label(group, varied)}: {group.sample}" for group in groups if group.sample]
 
 
+def slow_link_notes(groups: Sequence[SettingSummary]) -> list[str]:
+    """Names the groups in which a link was too slow for the load."""
+    notes = []
+    for group in groups:
+        loads = (record.get("congestion", {}) for record in group.records.values())
+        if count := sum(load.get("is_too_slow", False) for load in loads):
+            label = _label(group, _varied_keys(groups))
+            seeds = f"{count} of {len(group.seeds)} seeds" + (label and f" with {label}")
+            notes.append(f"The links were too slow for the load in {seeds}.")
+    return notes
+
+
 def _varied_keys(groups: Sequence[SettingSummary]) -> list[str]:
     return [key for key in groups[0].settings if len({each.settings[key] for each in groups}) > 1]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import math
 import tomllib
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import asdict, dataclass, field, fields, replace
@@ -49,6 +50,9 @@ FLEET_NODE_COUNT_MAX: Final = 1_000_000
 LEVELS: Final = ("peers", "fleet")
 SKEW_MAX: Final = 3
 COST_US_MAX: Final = 1_000_000
+LINK_MBIT_S_MIN: Final = 0.001
+REGION_LINKS: Final = "region_link_mbit_s"
+"""The table of the regions whose links differ from `world.link_mbit_s`."""
 NETWORKS: Final = ("lan", "internet")
 UNDRAWN: Final = (
     "lying disk",
@@ -109,6 +113,8 @@ class WorldConfig:
     """Which presets the peers use: `lan` or `internet`."""
     loss: float = 0.0
     """The fraction of packets lost throughout the run, even after healing. Typically 0 to 0.1."""
+    link_mbit_s: float = math.inf
+    """The speed of each node's link, in each direction."""
     matrix: str = ""
     """Round trips in ms: a file relative to the scenario, or the table itself. Empty: generated."""
     org_skew: int = 0
@@ -163,6 +169,9 @@ class WorldConfig:
             raise ConfigError(
                 "loss must be at least 0 and below 1", hint="use a fraction, not a percentage"
             )
+        if not self.link_mbit_s >= LINK_MBIT_S_MIN:
+            hint = "remove the key for unlimited links"
+            raise ConfigError(f"link_mbit_s must be at least {LINK_MBIT_S_MIN}", hint=hint)
         _require_between(self, "org_skew", 0, SKEW_MAX)
         _require_between(self, "cluster_skew", 0, SKEW_MAX)
         _require_between(self, "root_holders", 1, KEY_COUNT_MAX)
@@ -279,6 +288,7 @@ class Scenario:
     exercises: tuple[str, ...] = ()
     occurs: tuple[str, ...] = ()
     residency: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    region_links: tuple[tuple[str, float], ...] = ()
     matrix_text: str = ""
 
     def __post_init__(self) -> None:
@@ -287,6 +297,10 @@ class Scenario:
                 "count: more Byzantine nodes than eligible peers",
                 hint="the issuer nodes (one per org) are always honest",
             )
+
+    def link_mbit_s_in(self, region: str) -> float:
+        """The speed of the links of a region's nodes. Unlimited links have an infinite one."""
+        return dict(self.region_links).get(region, self.world.link_mbit_s)
 
     @property
     def chances_ppm(self) -> dict[str, int]:
@@ -311,7 +325,7 @@ _SECTIONS: Final[dict[str, type]] = {
     "years": YearSettings,
     "clients": ClientSettings,
 }
-_OTHERS: Final = ("about", "exercises", "occurs", "faults", "events", "residency")
+_OTHERS: Final = ("about", "exercises", "occurs", "faults", "events", "residency", REGION_LINKS)
 _SWITCHES: Final = {
     "shape": "nodes_max",
     "governance": "voters",
@@ -321,7 +335,7 @@ _SWITCHES: Final = {
     "clients": "length",
 }
 """For each table, the key that enables it. While that key is 0, the others have no effect."""
-_NOT_DRAWN: Final = ("level", "regions", "zones", "loss")
+_NOT_DRAWN: Final = ("level", "regions", "zones", "loss", "link_mbit_s")
 _RETIRED_KEYS: Final = (("world", "upgraded_percent"), ("governance", "pruned_percent"))
 _RETIRED_OCCURRENCE: Final = "current formats"
 """Stored scenarios and cases can have these keys and this occurrence, which are ignored."""
@@ -377,6 +391,7 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
     exercises = _names(file, data, "exercises", PROMISES)
     occurs = _names(file, data, "occurs", OCCURRENCES, ignored=_RETIRED_OCCURRENCE)
     residency = _residency(file, data, parts["world"].regions)
+    region_links = _region_links(file, data, parts["world"].regions)
     if parts["governance"].voters > parts["world"].nodes:
         raise file.wrong("voters must not exceed the number of nodes", "governance", "voters")
     if parts["governance"].aggregates and min(len(parts["world"].orgs), parts["world"].nodes) < 2:
@@ -399,6 +414,7 @@ def of_plain(data: Mapping[str, Any], name: str, folder: Path, text: str = "") -
             exercises=exercises,
             occurs=occurs,
             residency=residency,
+            region_links=region_links,
             **parts,
         )
     except ConfigError as error:
@@ -426,6 +442,7 @@ def changed_settings(scenario: Scenario, base: Scenario | None = None) -> list[s
     found += ["world.matrix"] if scenario.matrix_text else []
     found += [f"faults.{name}" for name, share in scenario.faults if share]
     found += dict.fromkeys(f"events.{event.fault}" for event in scenario.events)
+    found += [f"{REGION_LINKS}.{region}" for region, _ in scenario.region_links]
     return found + [f"residency.{prefix}" for prefix, _ in scenario.residency]
 
 
@@ -581,6 +598,22 @@ def _residency(
     return tuple((prefix, tuple(regions)) for prefix, regions in bounds.items())
 
 
+def _region_links(
+    file: _File, data: Mapping[str, Any], known: tuple[str, ...]
+) -> tuple[tuple[str, float], ...]:
+    speeds = file.table(data, REGION_LINKS)
+    for region, mbit_s in speeds.items():
+        key = f"{REGION_LINKS}.{region}"
+        if region not in known:
+            hint = f"one of: {', '.join(known)}"
+            raise file.wrong(f"{key}: unknown region", REGION_LINKS, region, hint=hint)
+        if type(mbit_s) not in (int, float) or not LINK_MBIT_S_MIN <= mbit_s < math.inf:
+            said = f"{key} must be a finite number of at least {LINK_MBIT_S_MIN}"
+            hint = "remove the key to use world.link_mbit_s"
+            raise file.wrong(said, REGION_LINKS, region, hint=hint)
+    return tuple((region, float(mbit_s)) for region, mbit_s in speeds.items())
+
+
 def _with_matrix(file: _File, scenario: Scenario, folder: Path) -> Scenario:
     world = scenario.world
     if not world.matrix:
@@ -653,6 +686,7 @@ def with_settings(scenario: Scenario, settings: Mapping[str, str]) -> Scenario:
     invalid value.
     """
     data: dict[str, Any] = to_plain(scenario) | tables_of(scenario)
+    data.setdefault(REGION_LINKS, {})
     for key, value in settings.items():
         section, leaf = _place_of(key)
         _table_at(data, section)[leaf] = _value(value)
@@ -722,7 +756,9 @@ def _place_of(key: str) -> tuple[str, str]:
     """The table of a setting, and its key as `tables_of` spells it."""
     section, _, leaf = key.rpartition(".")
     leaf = _USER_KEYS.get(leaf, leaf)
-    if section in (*_SECTIONS, "faults", "residency") or section.startswith("events."):
+    if section in (*_SECTIONS, "faults", "residency", REGION_LINKS) or section.startswith(
+        "events."
+    ):
         return section, leaf
     if not section:
         for name, values in tables_of(Scenario(name="")).items():
@@ -770,6 +806,10 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
     data: dict[str, Any] = _fields_of(scenario)
     if not scenario.world.whole_cells:
         del data["world"]["whole_cells"]  # keeps the fingerprints of recorded results
+    if scenario.world.link_mbit_s == math.inf:
+        del data["world"]["link_mbit_s"]  # JSON has no infinity
+    if scenario.region_links:
+        data[REGION_LINKS] = dict(scenario.region_links)
     if not scenario.governance.voters:
         del data["governance"]
     if not scenario.shape.nodes_max:

@@ -276,8 +276,13 @@ class Sweep:
         return done
 
     def broken_case(self) -> Case | None:
-        """The case of the first violation that a single run can reproduce, or None."""
+        """The case of the first violation that a single run can reproduce, or None.
+
+        A run whose links were too slow for its load is left out, because its cause is known.
+        """
         for row in self.summary.findings:
+            if row.get("measurements", {}).get("congestion", {}).get("is_too_slow"):
+                continue
             if any(each["promise"] != "P14" for each in row.get("violations", ())):
                 task = self._tasks[_key_of(row)]
                 return case_of(task.scenario, task.seed)

@@ -6,6 +6,7 @@ Keys and values come from the parser's own tables; only the comments are written
 from __future__ import annotations
 
 import json
+import math
 import re
 import textwrap
 from collections.abc import Iterable
@@ -18,7 +19,7 @@ from ..peers.faults.planned import EVENT_FAULTS, PlannedEvent
 from ..peers.faults.swarm import DRAWS
 from ..peers.governance.policies import RACE_PHASE_S_MIN, RACES
 from ..peers.invariants.guarantees import PROMISES
-from .scenario import NODE_COUNT_MAX, OCCURRENCES, UNDRAWN, Scenario, tables_of
+from .scenario import NODE_COUNT_MAX, OCCURRENCES, REGION_LINKS, UNDRAWN, Scenario, tables_of
 
 WIDTH: Final = 100
 
@@ -59,6 +60,8 @@ COMMENTS: Final[dict[str, str]] = {
     "whole regions.",
     "world.network": 'Timing preset: "internet" or "lan".',
     "world.loss": "Fraction of packets lost throughout the run, even after the faults end.",
+    "world.link_mbit_s": "The speed of each node's link in each direction, in Mbit/s. All of the "
+    "node's traffic shares it. inf is unlimited.",
     "world.matrix": "Round-trip times in ms between the regions: a file relative to this one, or "
     "the table as a multi-line string. If empty, the regions lie in Europe, America and Asia in "
     "turn.",
@@ -128,6 +131,7 @@ COMMENTS: Final[dict[str, str]] = {
     "liars.kinds": "Attacks, of which each Byzantine node draws up to three. Empty means: "
     f"{_listed(lie for lie in LIES if lie not in ASKED_FOR)}. These run only if listed: "
     f"{_listed(ASKED_FOR)}.",
+    REGION_LINKS: "Regions whose nodes have another speed than world.link_mbit_s.",
     "residency": "Namespace prefixes, each with the regions that may hold it.",
     "governance": "The governance log.",
     "governance.voters": "Number of voting nodes. 0 disables the log and the rest of this table.",
@@ -207,6 +211,9 @@ def template(scenario: Scenario = STARTER) -> str:
     for name in ("all", *DRAWS):
         is_set = name in chances
         lines.append(_assignment(name, chances[name]) if is_set else f"# {_assignment(name, 0.5)}")
+    lines += _heading(REGION_LINKS)
+    speeds = [_assignment(region, mbit_s) for region, mbit_s in scenario.region_links]
+    lines += speeds or [f"# {_assignment(scenario.world.regions[0], 8)}"]
     lines += _heading("residency")
     bounds = [_assignment(prefix, regions) for prefix, regions in scenario.residency]
     lines += bounds or [f"# {_assignment('commons/local', scenario.world.regions[:1])}"]
@@ -245,6 +252,8 @@ def _assignment(key: str, value: Any) -> str:
     if isinstance(value, str) and "\n" in value:
         rows = (json.dumps(row, ensure_ascii=False)[1:-1] for row in value.split("\n"))
         return "\n".join([f'{name} = """', *rows]) + '"""'
+    if value == math.inf:
+        return f"{name} = inf"
     line = f"{name} = {json.dumps(value, ensure_ascii=False)}"
     if len(line) <= WIDTH or isinstance(value, str):
         return line

@@ -719,6 +719,7 @@ def _build(
     )
     for planned in nodes:
         added = world.add(_identity_of(planned), planned.place)
+        world.shaper.limit(added.number, scenario.link_mbit_s_in(planned.region))
         added.weight = planned.weight
         added.absent_count = planned.absent_count
         added.counterpart = planned.counterpart

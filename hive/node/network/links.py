@@ -3,11 +3,6 @@
 The node with the smaller peer id dials; the other node dials if that takes too long. A second
 stream from a peer replaces the first, because the peer may have restarted.
 
-An outbox sends control frames first, so on a slow line they wait for one bulk frame at most. Bulk
-frames go round-robin between *origins*, the organisations that wrote their deltas. Within an
-origin, pushes overtake reconciliation replies. On overflow the outbox drops and counts frames of
-the origin with the largest share; reconciliation recovers them.
-
 `Links.flush` writes a short outbox to the socket at once. A link's sending task wakes only for what
 needs waiting: a long outbox, a full socket, a keepalive or the end of the stream.
 
@@ -28,25 +23,14 @@ import trio
 
 from hive.errors import ConfigError, HiveError, RemoteError, ResourceError
 from hive.lazy_dataclass import dataclass
-from hive.node.concurrency.origins import (
-    CONTROL,
-    DIRECT,
-    ends_reply,
-    is_bulk,
-    is_consensus,
-    overtaken_count,
-)
+from hive.node.concurrency.origins import DIRECT
+from hive.node.network.outbox import WRITE_BYTES, Outbox
 from hive.protocol import events as ev
 from hive.transport.frames import FrameStream, StreamPeer, seconds
 from hive.transport.ports import StreamCarrier
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId, peer_id
 
-OUTBOX_FRAMES_MAX: Final = 512
-WRITE_BYTES: Final = 8_192
-"""Small frames share a write up to this size, because a TLS write costs more than most frames."""
-CONTROL_TURN_BYTES: Final = 256 * 1024
-"""After this many bytes of control frames in a row, one bulk frame is sent."""
 DIALS_MAX: Final = 64
 """The most dials in progress. TLS handshakes share the CPU, so too many would all miss their
 deadlines."""
@@ -87,33 +71,23 @@ class LinkConfig:
         return cls(rest_after_us=60 * SECOND_US)
 
 
-class Link:
+class Link(Outbox):
     """One peer's outbox and its stream. The stream is None while the link rests."""
 
     __slots__ = (
         "_change",
-        "_control_bytes",
-        "_frames",
-        "_last_origin",
         "changed_at",
         "end",
         "has_finished_sending",
         "is_closing",
         "is_ours",
-        "is_shut",
         "is_waking",
-        "queued_bytes",
         "stream",
     )
 
     def __init__(self, end: StreamPeer, stream: FrameStream, *, is_ours: bool) -> None:
-        self._frames: dict[bytes, list[bytes]] = {}  # by origin, in order of their turns
-        self._last_origin = DIRECT
-        self._control_bytes = 0
+        super().__init__()
         self._change: trio.Event | None = None
-        self.queued_bytes = 0
-        self.is_shut = False
-        """The outbox accepts no more frames; those in it are still sent."""
         self.is_waking = False
         """A task is reopening the stream."""
         self.attach(end, stream, is_ours=is_ours)
@@ -163,92 +137,16 @@ class Link:
 
     # Outbox.
 
-    @property
-    def is_empty(self) -> bool:
-        return not self._frames
-
-    def fits_next_write(self, payload: bytes) -> bool:
-        """Whether the frame leaves together with all queued ones, so that none need overtake."""
-        return self.queued_bytes + len(payload) <= WRITE_BYTES and self._frames.keys() <= {CONTROL}
-
-    def is_repeat(self, payload: bytes) -> bool:
-        """Whether the frame retransmits a large one that still waits for a slow line."""
-        if len(payload) <= WRITE_BYTES or not (is_bulk(payload) or is_consensus(payload)):
-            return False
-        return any(payload in frames for frames in self._frames.values())
-
-    @property
-    def is_full(self) -> bool:
-        """Whether the outbox holds as many frames as it may."""
-        return sum(map(len, self._frames.values())) >= OUTBOX_FRAMES_MAX
-
-    def shed(self, origin: bytes, size: int) -> int | None:
-        """Makes room for a frame by dropping the newest frame of an origin with a larger share.
-
-        Returns the bytes freed, or None if there is no such origin.
-        """
-        by_count = self.is_full
-        shares = {
-            each: len(frames) if by_count else sum(map(len, frames))
-            for each, frames in self._frames.items()
-        }
-        own = shares.pop(origin, 0) + (1 if by_count else size)
-        largest = max(shares, key=shares.__getitem__, default=None)
-        if largest is None or shares[largest] <= own or self.is_shut:
-            return None
-        freed = len(self._frames[largest].pop())
-        if not self._frames[largest]:
-            del self._frames[largest]
-        self.queued_bytes -= freed
-        return freed
-
-    def put(self, payload: bytes, origin: bytes = DIRECT) -> bool:
-        """Queues a frame with the others of its origin. False if the outbox is full or shut."""
-        if self.is_shut or self.is_full:
-            return False
-        if not self._frames or not ends_reply(payload):
-            self._last_origin = origin
-        frames = self._frames.setdefault(self._last_origin, [])
-        overtaken = overtaken_count(payload, reversed(frames)) if frames else 0
-        frames.insert(len(frames) - overtaken, payload)
-        self.queued_bytes += len(payload)
-        return True
-
     def flush(self) -> None:
         """Sends the outbox if that needs no waiting, and otherwise wakes the sending task."""
         stream = self.stream
         is_short = 0 < self.queued_bytes <= WRITE_BYTES and not self.is_closing
         if is_short and stream is not None and stream.can_send_nowait:
+            self.touch()
             stream.send_nowait(*self.take_some())
             if not stream.has_unsent:
                 return
         self._notify()
-
-    def _next_origin(self) -> bytes:
-        if CONTROL in self._frames and self._control_bytes < CONTROL_TURN_BYTES:
-            return CONTROL
-        return next((each for each in self._frames if each != CONTROL), CONTROL)
-
-    def take(self) -> bytes:
-        """The oldest frame of the origin whose turn it is."""
-        origin = self._next_origin()
-        frames = self._frames.pop(origin)
-        payload = frames.pop(0)
-        is_overtaking = origin == CONTROL and self._frames
-        self._control_bytes = self._control_bytes + len(payload) if is_overtaking else 0
-        if frames:
-            self._frames[origin] = frames
-        self.queued_bytes -= len(payload)
-        self.touch()
-        return payload
-
-    def take_some(self) -> list[bytes]:
-        """The frames for one write: the next one, and those after it that fit `WRITE_BYTES`."""
-        payloads = [self.take()]
-        room = WRITE_BYTES - len(payloads[0])
-        while self._frames and (room := room - len(self._frames[self._next_origin()][0])) >= 0:
-            payloads.append(self.take())
-        return payloads
 
     def shut(self) -> None:
         """Stops accepting frames."""
@@ -476,6 +374,7 @@ class Links:
     async def _send(self, link: Link, stream: FrameStream) -> None:
         while not link.is_closing:
             if not link.is_empty:
+                link.touch()
                 payloads = link.take_some()
                 self._queued_bytes -= sum(map(len, payloads))
                 await stream.send(*payloads)
@@ -604,9 +503,7 @@ class Links:
             return
         if link.is_repeat(payload):
             return
-        origin = CONTROL if link.is_empty and len(payload) <= WRITE_BYTES else origin_of(payload)
-        if origin == DIRECT and (link.fits_next_write(payload) or not is_bulk(payload)):
-            origin = CONTROL
+        origin = link.lane_of(payload, origin_of)
         while overflow := self._overflow(link, len(payload)):
             self.drops[overflow] += 1
             freed = link.shed(origin, len(payload))

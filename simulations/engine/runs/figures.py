@@ -91,6 +91,9 @@ _OTHER_TOPICS: Final = (
         NEVER_DELIVERED,
         Figure("catch_up_max_s", "catch-up s", ("catch_up", "max_s")),
         Figure("converged_s", "converged s", ("converged_s",)),
+        Figure(
+            "busiest_link_percent", "busiest link, % used", ("congestion", "busiest_link_percent")
+        ),
     ),
     tuple(figure for scope in SCOPES for figure in _scope(scope)),
     _details(

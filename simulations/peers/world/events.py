@@ -6,6 +6,7 @@ hashed into the trace.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import ClassVar, TypeAlias
 from zlib import crc32
@@ -56,6 +57,14 @@ class PowerCut:
 
 
 @dataclass(frozen=True, slots=True)
+class LinkTimer:
+    """A step of a limited link, which goes on while its node is down or busy."""
+
+    KIND: ClassVar[int] = 11
+    action: Callable[[], None]
+
+
+@dataclass(frozen=True, slots=True)
 class Datagram:
     """An incoming datagram: a handshake, an encrypted message, or a corrupted copy of either."""
 
@@ -103,6 +112,7 @@ NodeEvent: TypeAlias = (
     | Synced
     | CpuFree
     | PowerCut
+    | LinkTimer
     | Datagram
     | Syn
     | SynAck

@@ -6,6 +6,7 @@ stream opens with one frame each way, and a lost or corrupted frame breaks it fo
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final, Protocol, TypeAlias
 
 from hive.addresses import Address
@@ -18,10 +19,12 @@ from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 
+from ...engine.link_faults import Packet
 from ...engine.network import Network, corrupted
 from ...engine.randomness import Draws, entity_key
 from .events import Datagram, Frame, LocalEvent, NodeEvent, StreamBroken, Syn, SynAck
 from .nodes import Node
+from .shaping import Shaper
 
 SYN_BYTES: Final = 60
 BREAK_US: Final = SECOND_US
@@ -36,6 +39,7 @@ class WorldPort(Protocol):
     network: Network
     nodes: list[Node]
     seed: bytes
+    shaper: Shaper
 
     @property
     def now_us(self) -> int:
@@ -97,6 +101,8 @@ class Links:
     def end(self, node: Node) -> None:
         """Breaks the streams of a node that stops, and counts the datagrams that it dropped."""
         self.hang_up(node)
+        for other in node.streams:
+            self._world.shaper.discard_frames(node.number, other)
         self.note_drops(node)
         node.forget_links()
 
@@ -165,16 +171,23 @@ class Links:
             return
         world = self._world
         packet = world.network.packet(node.number, other, len(datagram), world.now_us)
-        if packet.is_lost:
-            world.note("datagram lost")
-            return
-        if packet.is_corrupt:
+        if packet.is_corrupt and not packet.is_lost:
             world.note("datagram changed")
             world.nodes[other].changed_count += world.nodes[other].is_up
             datagram = corrupted(datagram, self._draws_of(node.number))
-        for at_us in (packet.at_us, *packet.copies_at_us):
-            world.put(at_us - world.now_us, other, node.number, Datagram(datagram))
-        world.note("datagram repeated", len(packet.copies_at_us))
+        self._carry_datagram(packet, Datagram(datagram))
+        if not packet.is_lost:
+            world.note("datagram repeated", len(packet.copies_at_us))
+
+    def _carry_datagram(self, packet: Packet, datagram: Datagram) -> None:
+        world = self._world
+        if packet.is_lost:
+            world.note("datagram lost")
+        if world.shaper.is_limited(packet.source, packet.destination):
+            world.shaper.send_datagram(packet, datagram)
+        elif not packet.is_lost:
+            for at_us in (packet.at_us, *packet.copies_at_us):
+                world.put(at_us - world.now_us, packet.destination, packet.source, datagram)
 
     def _draws_of(self, number: int) -> Draws:
         draws = self._corruption_draws.get(number)
@@ -205,9 +218,16 @@ class Links:
     def _send_frame(self, node: Node, effect: ev.SendFrame) -> None:
         other = self._world.number_of(effect.receiver)
         stream = None if other is None else node.streams.get(other)
-        if other is not None and stream is not None:
-            frame = Frame(stream, effect.payload)
-            self._on_stream(node, other, stream, frame, len(effect.payload))
+        if other is None or stream is None:
+            return
+        frame, shaper = Frame(stream, effect.payload), self._world.shaper
+        if shaper.is_limited(node.number, other):
+            shaper.queue_frame(node, other, frame, partial(self._transmit_frame, node, other))
+        else:
+            self._transmit_frame(node, other, frame)
+
+    def _transmit_frame(self, node: Node, other: int, frame: Frame) -> None:
+        self._on_stream(node, other, frame.stream, frame, len(frame.payload))
 
     def _on_stream(self, node: Node, other: int, stream: int, what: Arrival, size: int) -> None:
         world, way = self._world, (node.number, stream)
@@ -219,7 +239,14 @@ class Links:
             self._broken_streams[way] = None
             self._break(node.number, other, stream)
         else:
-            world.put(packet.at_us - world.now_us, other, node.number, what)
+            self._carry_in_order(packet, what)
+
+    def _carry_in_order(self, packet: Packet, what: Arrival) -> None:
+        world = self._world
+        if world.shaper.is_limited(packet.source, packet.destination):
+            world.shaper.send_on_stream(packet, what)
+        else:
+            world.put(packet.at_us - world.now_us, packet.destination, packet.source, what)
 
     def _break(self, one: int, other: int, stream: int) -> None:
         self._world.note("stream broken")
@@ -239,6 +266,7 @@ class Links:
         stream = None if other is None else node.streams.get(other)
         if other is not None and stream is not None:
             self._world.note("stream closed")
+            self._world.shaper.discard_frames(node.number, other)
             self._world.put(0, node.number, node.number, StreamBroken(other, stream))
             self._on_stream(node, other, stream, StreamBroken(node.number, stream), SYN_BYTES)
 
@@ -293,6 +321,7 @@ class Links:
         was_dialled = node.dialling.get(event.entity) == event.stream
         if was_open:
             del node.streams[event.entity]
+            self._world.shaper.discard_frames(node.number, event.entity)
         if was_dialled:
             del node.dialling[event.entity]
         if was_open or was_dialled:

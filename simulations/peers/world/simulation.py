@@ -36,13 +36,14 @@ from ...engine.network import Network, NetworkConfig
 from ...engine.scheduler import Engine, Journal
 from ...engine.topology import Place, Topology
 from .disks import SYNC_US, PendingBatch
-from .events import Alarm, CpuFree, LocalEvent, NodeEvent, PowerCut, Synced, mark_of
+from .events import Alarm, CpuFree, LinkTimer, LocalEvent, NodeEvent, PowerCut, Synced, mark_of
 from .federation import Federation, own_node, peer_record
 from .links import Links
 from .livelock import StormDetector
 from .nodes import Custody, Identity, Machine, Node
 from .ports import ports_without_node
 from .recall import answer_recall
+from .shaping import Shaper
 from .signatures import InlineChecks, SignatureCache
 
 VERIFY_US: Final = 60
@@ -112,6 +113,7 @@ class World:
         self.federation = federation
         self.network = Network(topology, seed, network)
         self.engine = Engine(self._deliver, journal=journal)
+        self.shaper = Shaper(self)
         self.links = Links(self, datagrams or DatagramConfig())
         self.nodes: list[Node] = []
         self.sometimes: dict[str, int] = {}
@@ -275,6 +277,9 @@ class World:
     # Event delivery.
 
     def _deliver(self, destination: int, source: int, what: NodeEvent) -> None:
+        if type(what) is LinkTimer:
+            what.action()
+            return
         node = self.nodes[destination]
         if node.peer is None:
             return
@@ -356,7 +361,7 @@ class World:
             case Synced():
                 if what.boot == node.boot:
                     self._synced(node)
-            case CpuFree() | PowerCut():
+            case CpuFree() | PowerCut() | LinkTimer():
                 pass
             case _:
                 self.links.arrived(node, source, what)

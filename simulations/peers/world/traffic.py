@@ -32,8 +32,12 @@ def kind_of(effect: ev.Effect | None) -> str:
     if isinstance(effect, ev.SendDatagram) and effect.kind != ev.SMALL_TALK:
         return _DATAGRAMS.get(effect.kind, OTHER)
     if isinstance(effect, ev.SendDatagram | ev.SendFrame):
-        return label_of_untrusted(effect.payload) or OTHER
+        return kind_of_frame(effect.payload)
     return OTHER
+
+
+def kind_of_frame(payload: bytes) -> str:
+    return label_of_untrusted(payload) or OTHER
 
 
 def delta_ids_in(payload: bytes) -> list[bytes]:

@@ -9,7 +9,14 @@ from hive.batches import batched
 
 from ...engine.runs.figures import Figure, figures_in
 from ...engine.runs.rows import Results
-from ..by_setting import COLUMNS, comparison, measurement_tables, records_of, sample_notes
+from ..by_setting import (
+    COLUMNS,
+    comparison,
+    measurement_tables,
+    records_of,
+    sample_notes,
+    slow_link_notes,
+)
 from .pages import Section, Table, counted
 from .plots import COLOURS, ERROR_BARS, Chart, Series, plots_of
 from .sweep_groups import Group, groups_of, is_number
@@ -33,7 +40,7 @@ def sweeps(results: Results) -> Section:
     for grid in _grids(groups):
         summaries = [group.summary for group in grid]
         tables += [Table(head, rows) for head, *rows in measurement_tables(summaries)]
-        findings += sample_notes(summaries)
+        findings += [*slow_link_notes(summaries), *sample_notes(summaries)]
         if compared := comparison(summaries):
             findings.append(f"In {grid[0].scenario}: {'; '.join(compared)}.")
         plots += plots_of(*_charts(grid))

@@ -12,12 +12,11 @@ import trio.testing
 
 from hive.node.network.links import (
     DIAL_WAIT_S,
-    OUTBOX_FRAMES_MAX,
-    WRITE_BYTES,
     LinkConfig,
     Links,
     free_port_like,
 )
+from hive.node.network.outbox import OUTBOX_FRAMES_MAX, WRITE_BYTES
 from hive.protocol import events as ev
 from hive.transport.frames import FrameStream, StreamPeer
 from hive.transport.stream_config import StreamConfig

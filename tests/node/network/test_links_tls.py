@@ -6,7 +6,8 @@ from types import SimpleNamespace
 import trio
 import trio.testing
 
-from hive.node.network.links import WRITE_BYTES, Links
+from hive.node.network.links import Links
+from hive.node.network.outbox import WRITE_BYTES
 from hive.protocol import events as ev
 from hive.transport.stream_config import StreamConfig
 from hive.wire.ids import peer_id

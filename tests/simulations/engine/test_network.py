@@ -34,11 +34,7 @@ def test_streams_keep_their_order_and_lose_nothing() -> None:
     assert world.frame(0, 3, 100, 0).is_lost
 
 
-def test_transmission_time_on_a_slow_link_depends_on_size() -> None:
-    slow = network(NetworkConfig(uplink_bytes_per_second=1_000, spread_ppm=0))
-    times = [slow.packet(0, 3, 1_000 - HEADER_BYTES, 0).at_us for _ in range(3)]
-    base = slow.topology.base_us(0, 3)
-    assert times == [base + 1_000_000, base + 2_000_000, base + 3_000_000]
+def test_a_delay_applies_to_every_packet() -> None:
     assert min(p.at_us for p in packets(Delay(delay_us=70_000, spread_us=10))) > 70_000
 
 

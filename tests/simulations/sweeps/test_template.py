@@ -44,7 +44,8 @@ def test_the_template_has_every_key_that_the_parser_accepts() -> None:
     data = tomllib.loads(uncommented)
     (data["events"],) = data["events"]
     assert set(data) == accepted_keys("")
-    tables = [name for name in data if isinstance(data[name], dict) and name != "residency"]
+    open_ended = ("residency", "region_link_mbit_s")
+    tables = [name for name in data if isinstance(data[name], dict) and name not in open_ended]
     for table in tables:
         # [users] accepts `writes` for the field `write_count`, and so on.
         spelled = {re.sub(r"(?<=\w)_count$", "s", key) for key in accepted_keys(table)}
