@@ -42,9 +42,10 @@ def _selection(function: Callable[..., None]) -> Callable[..., None]:
 def cut_off() -> None:
     """List, restore or drop what a revocation, a fork or a new policy cut off.
 
-    Such entries are hidden from every answer. Each node that held them keeps them until somebody
-    drops or forgets them. These commands see your organisation's. `list`, `restore` and
-    `drop --local` also see those of expelled organisations.
+    Such entries are hidden from every answer, as are the edits that a concurrent forget held for
+    review. Each node that has them keeps them until somebody drops or forgets them. These commands
+    see your organisation's. `list`, `restore` and `drop --local` also see those of expelled
+    organisations.
     """
 
 

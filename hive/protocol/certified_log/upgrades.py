@@ -9,8 +9,8 @@ Every node proposes the command while the log is below `Formats.protocol`. That 
 because the handshake already refuses older nodes. The command is one entry, so a crash leaves the
 log on one side of it, and the next start proposes it again if necessary.
 
-The proposal fails while there is no quorum. A leader of the previous release also refuses it while
-it knows an older node, or has not heard from a voter. Until the switch this node anchors nothing.
+The proposal fails while there is no quorum. An older leader also refuses it while it knows a
+still older node, or has not heard from a voter. Until the switch this node anchors nothing.
 After it, as-of answers become final again once every known node has anchored its history.
 """
 
