@@ -37,7 +37,7 @@ _FOR_JOINING: Final = ("--listen", "--advertise", "--proxy")
     "allowed",
     metavar="CODE",
     multiple=True,
-    help="Allow the guarded step that has this code (repeatable).",
+    help="Allow a step that the plan marks as guarded, by the code that it shows (repeatable).",
 )
 @click.option(
     "--secrets",

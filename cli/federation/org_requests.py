@@ -275,7 +275,7 @@ def grant(
 @click.option(
     "--collect",
     is_flag=True,
-    help="Collect votes here too, if the node with an equal request does not act on them.",
+    help="Open a request here too, if another node has an equal one but ignores the votes.",
 )
 def holders(session: Session, names: tuple[str, ...], **options: Any) -> None:
     """Change who holds the root, or renew it for 400 days.

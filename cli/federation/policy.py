@@ -256,7 +256,12 @@ def show(session: Session, namespace: str) -> None:
 
 @command("explain", example="hive policy explain acme/healthcare --agent scribe")
 @click.argument("namespace")
-@click.option("--action", default="recall", show_default=True, help="Or remember, forget, link...")
+@click.option(
+    "--action",
+    default="recall",
+    show_default=True,
+    help="The action to ask about, such as remember, forget or link.",
+)
 @click.option("--agent", help="The agent to ask about.  [default: the node's default agent]")
 @click.option("--region", default="", help="Suppose that the agent is in this region.")
 def explain(session: Session, namespace: str, **arguments: Any) -> None:

@@ -14,7 +14,7 @@ from ..common.session import Session
 @command("upgrade", example="hive upgrade")
 @click.argument("charters", type=OLD_FILE, nargs=-1)
 @click.option("--dry-run", is_flag=True, help="Do not write --output.")
-@click.option("--without", metavar="NODE", multiple=True, expose_value=False, help="Not needed.")
+@click.option("--without", metavar="NODE", multiple=True, expose_value=False, help="Has no effect.")
 @click.option(
     "--wait",
     "wait_s",
@@ -31,8 +31,13 @@ from ..common.session import Session
     multiple=True,
     help="With --output: sign with the root key in this founder's keyring (repeatable).",
 )
-@click.option("-o", "--output", type=NEW_FILE, help="Only write a charter. None is needed.")
-@click.option("-y", "--yes", is_flag=True, expose_value=False, help="Not needed.")
+@click.option(
+    "-o",
+    "--output",
+    type=NEW_FILE,
+    help="Only write a charter file, although the switch needs none.",
+)
+@click.option("-y", "--yes", is_flag=True, expose_value=False, help="Has no effect.")
 def upgrade(
     session: Session,
     charters: tuple[Path, ...],

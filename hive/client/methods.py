@@ -103,13 +103,14 @@ class Methods(ABC):
     def import_erased(
         self, **options: Unpack[shapes.ImportErasedOptions]
     ) -> shapes.ImportErasedResult:
-        """Report which entries have all of an erased version, or the term of an erased subject."""
+        """Report which entries contain a whole erased text, or a term of `hive subject erase`."""
         return cast("shapes.ImportErasedResult", self.call("import_erased", **options))
 
     def import_history(
         self, **options: Unpack[shapes.ImportHistoryOptions]
     ) -> shapes.ImportHistoryResult:
-        """Read a namespace's import history, without the digests that `import_erased` looks up."""
+        """Read what was imported into a namespace, without the digests of erased texts and
+        terms."""
         return cast("shapes.ImportHistoryResult", self.call("import_history", **options))
 
     def import_history_add(
@@ -123,18 +124,17 @@ class Methods(ABC):
         items: Sequence[shapes.InvalidationItem],
         **options: Unpack[shapes.ImportInvalidationsOptions],
     ) -> results.WrittenIds:
-        """Invalidate the first of these links in one write."""
+        """Invalidate several links in one write, and return the ids of the invalidations."""
         return cast("results.WrittenIds", self.call("import_invalidations", items=items, **options))
 
     def import_links(
         self, **options: Unpack[shapes.ImportLinksOptions]
     ) -> shapes.ImportLinksResult:
-        """List the links with the ids in `versions`, or else the agent's own, of `subjects` or
-        all."""
+        """List stored links, so that an import can compare them with its file."""
         return cast("shapes.ImportLinksResult", self.call("import_links", **options))
 
     def import_rows(self, **options: Unpack[shapes.ImportRowsOptions]) -> shapes.ImportRowsResult:
-        """Read the rows that an outline of `import_history` lacks, or find their sources."""
+        """Read the records of imported rows that `import_history` leaves out with `outline`."""
         return cast("shapes.ImportRowsResult", self.call("import_rows", **options))
 
     def import_states(
@@ -146,7 +146,7 @@ class Methods(ABC):
     def import_updates(
         self, items: Sequence[shapes.UpdateItem], **options: Unpack[shapes.ImportUpdatesOptions]
     ) -> results.WrittenIds:
-        """Update the first of these memories in one write."""
+        """Apply several updates in one write, and return the ids of the new versions."""
         return cast("results.WrittenIds", self.call("import_updates", items=items, **options))
 
     def key_prefixes(
@@ -393,13 +393,14 @@ class AsyncMethods(ABC):
     async def import_erased(
         self, **options: Unpack[shapes.ImportErasedOptions]
     ) -> shapes.ImportErasedResult:
-        """Report which entries have all of an erased version, or the term of an erased subject."""
+        """Report which entries contain a whole erased text, or a term of `hive subject erase`."""
         return cast("shapes.ImportErasedResult", await self.call("import_erased", **options))
 
     async def import_history(
         self, **options: Unpack[shapes.ImportHistoryOptions]
     ) -> shapes.ImportHistoryResult:
-        """Read a namespace's import history, without the digests that `import_erased` looks up."""
+        """Read what was imported into a namespace, without the digests of erased texts and
+        terms."""
         return cast("shapes.ImportHistoryResult", await self.call("import_history", **options))
 
     async def import_history_add(
@@ -413,7 +414,7 @@ class AsyncMethods(ABC):
         items: Sequence[shapes.InvalidationItem],
         **options: Unpack[shapes.ImportInvalidationsOptions],
     ) -> results.WrittenIds:
-        """Invalidate the first of these links in one write."""
+        """Invalidate several links in one write, and return the ids of the invalidations."""
         return cast(
             "results.WrittenIds", await self.call("import_invalidations", items=items, **options)
         )
@@ -421,14 +422,13 @@ class AsyncMethods(ABC):
     async def import_links(
         self, **options: Unpack[shapes.ImportLinksOptions]
     ) -> shapes.ImportLinksResult:
-        """List the links with the ids in `versions`, or else the agent's own, of `subjects` or
-        all."""
+        """List stored links, so that an import can compare them with its file."""
         return cast("shapes.ImportLinksResult", await self.call("import_links", **options))
 
     async def import_rows(
         self, **options: Unpack[shapes.ImportRowsOptions]
     ) -> shapes.ImportRowsResult:
-        """Read the rows that an outline of `import_history` lacks, or find their sources."""
+        """Read the records of imported rows that `import_history` leaves out with `outline`."""
         return cast("shapes.ImportRowsResult", await self.call("import_rows", **options))
 
     async def import_states(
@@ -440,7 +440,7 @@ class AsyncMethods(ABC):
     async def import_updates(
         self, items: Sequence[shapes.UpdateItem], **options: Unpack[shapes.ImportUpdatesOptions]
     ) -> results.WrittenIds:
-        """Update the first of these memories in one write."""
+        """Apply several updates in one write, and return the ids of the new versions."""
         return cast("results.WrittenIds", await self.call("import_updates", items=items, **options))
 
     async def key_prefixes(

@@ -124,13 +124,14 @@ class NodeConfig:
     """Namespaces per organisation; each uses memory on its holders. Typical: 16–262,144."""
     quota_reserved_permille: int = 250
     """Thousandths of the store, the disk and the search index that are reserved in equal shares for
-    all organisations. Half of a share of the store or disk is for forgets. Typical: 100–750."""
+    all organisations. Half of an organisation's share of the store or disk is reserved for its
+    forgets. Typical: 100–750."""
     interest: tuple[str, ...] = ()
-    """Namespace prefixes to replicate; empty means all that the node may hold. It also replicates
-    what its agents write to or query and, as a super-peer, what its cell wants. Narrowing this
-    deletes nothing."""
+    """Namespace prefixes to replicate; empty means all that the node may hold. The node also
+    replicates the namespaces that its agents write to or query. If it is elected a super-peer, it
+    adds those that the nodes of its cell replicate. Narrowing this deletes nothing."""
     strict_interest: bool = False
-    """Queries and super-peer duty do not widen `interest`, and writes outside it are refused."""
+    """Do not widen `interest` for queries or as a super-peer, and refuse writes outside it."""
     refuse_credentials: tuple[str, ...] = ()
     """Namespace prefixes, or `*`, in which this node refuses a write that contains a private key or
     a well-known token. Shared namespaces refuse it anyway, unless a policy allows it."""
@@ -139,7 +140,8 @@ class NodeConfig:
     stays. If prefixes nest, the shortest period applies. Use the same rules on every node."""
     erase_within_s: int = 86_400
     """Seconds within which forgotten or expired text leaves this node's files, from 1 to a year.
-    Each pass rewrites the store; passes are at least half of this time apart."""
+    The erasure pass that removes it rewrites the store, so passes are at least half of this time
+    apart."""
     cut_off_keep_s: int = 0
     """If set, this node erases the entries that a revocation, a fork or a policy cut off after this
     many seconds, up to ten years. With 0, they stay until somebody drops or forgets them."""
@@ -164,7 +166,7 @@ class NodeConfig:
     embedder_query_prefix: str = ""
     """Text that an `endpoint` or `folder` model expects before a question, such as `query: `."""
     embedder_text_prefix: str = ""
-    """The same before a memory, such as `passage: `."""
+    """Text that such a model expects before a memory, such as `passage: `."""
     embedder_allow_foreign: tuple[str, ...] = ()
     """Namespace prefixes in which other organisations' text may go to the endpoint."""
     embedder_allow_residency: tuple[str, ...] = ()
@@ -175,14 +177,15 @@ class NodeConfig:
     """A directory with the optional models, absolute or relative to the home. If empty, they are
     downloaded from the Hugging Face hub on first use."""
     search_memory_mib_max: int = 0
-    """The estimated private memory in MiB of the embedded search index; mapped files do not count.
-    Partners are held back before it is full. If the own organisation alone fills it, searches fail
-    while writes go on. 0 means 4,096, but partners are then held back at half of the machine's or
-    container's memory beyond 256 MiB, if that is less (at least 32). With search in Postgres, it
-    counts the node's sketch, and only holds partners back."""
+    """The most memory in MiB that the search index may use, by its own estimate; mapped files do
+    not count. As the index nears the limit, the node pauses the writes of partners that exceed
+    their share. If your own organisation alone fills it, searches fail while writes go on. 0 means
+    4,096, with a lower limit for partners on a small machine: half of what the machine or container
+    has beyond 256 MiB, and at least 32. With search in Postgres, the limit covers the part of the
+    index that stays in the node, and only pauses partners' writes."""
     governance_archive: bool = False
     """Keep the whole governance log, and fetch what is missing. Voters and nodes with a
-    `postgres_url` always do; the others prune it."""
+    `postgres_url` always do; other nodes delete its old entries."""
     postgres_url: str = dataclasses.field(default="", repr=False)
     """`postgresql://USER@HOST/DATABASE` of this node's second durable copy and search index; empty
     for none. Needs the `[postgres]` extra and a server in the node's region."""

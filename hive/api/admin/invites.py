@@ -42,7 +42,9 @@ class CancelledInvites(Warned):
 @operation(read_only=True, cost=Cost.ANSWER)
 async def invite_list(
     call: Call,
-    expired: Annotated[bool, "List instead the node and agent invites that just expired."] = False,
+    expired: Annotated[
+        bool, "List the expired node and agent invites instead. A new invite clears that list."
+    ] = False,
 ) -> OpenInvites:
     """List the invites of this node and its standbys that can still be used."""
     await call.node.standbys.settled()

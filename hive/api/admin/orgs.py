@@ -90,15 +90,23 @@ async def org_invite(
     call: Call,
     name: str,
     namespaces: Annotated[Sequence[str], "Its private namespaces. Default: its name."] = (),
-    shared: Annotated[Sequence[str] | None, "Ours that it will own too. Default: commons."] = None,
+    shared: Annotated[
+        Sequence[str] | None, "Our namespaces that it will own too. Default: commons."
+    ] = None,
     region: str = "",
     assertions: Sequence[str] = (),
     nodes: int = NODE_QUOTA,
     hours: int = 24,
     regions: Annotated[Sequence[str], Range(0, REGION_COUNT_MAX), "Further regions."] = (),
-    id: Annotated[Id, "Accept only this organisation. The invite is then no secret."] = "",
-    attempt: Annotated[int, Range(1, ATTEMPT_MAX), "With `id`: the invite's number."] = 1,
-    checkpoint: Annotated[Hex, "With `id`: the checkpoint that the organisation has."] = "",
+    id: Annotated[
+        Id, "Accept only the organisation with this id. The invite is then no secret."
+    ] = "",
+    attempt: Annotated[
+        int, Range(1, ATTEMPT_MAX), "With `id`: each number gives a different invite."
+    ] = 1,
+    checkpoint: Annotated[
+        Hex, "With `id`: the governance log's checkpoint in the newcomer's invite."
+    ] = "",
 ) -> View:
     """Invite an organisation to ask the root's holders for membership."""
     node, ledger = call.node, call.node.identity.org_requests.ledger
@@ -163,7 +171,9 @@ async def org_invite(
 
 
 @operation(read_only=True, cost=Cost.ANSWER)
-async def org_list(call: Call, records: Annotated[bool, "Add their records."] = False) -> View:
+async def org_list(
+    call: Call, records: Annotated[bool, "Also return their trust records."] = False
+) -> View:
     """List the federation's organisations and the root's holders."""
     founded, trust = call.node.identity.org_requests.ledger.founded, call.node.trust
     root, gone = founded.root.record, departures(trust)
@@ -338,7 +348,7 @@ async def org_holders(
     threshold: int,
     renew: Annotated[bool, "Replace the root keys even if the terms stay the same."] = False,
     collect: Annotated[bool, "Open a request here even if another node has an equal one."] = False,
-    root: Annotated[Id, "Fail unless this is the present `root` of `org_list`."] = "",
+    root: Annotated[Id, "Fail unless `org_list` still returns this `root`."] = "",
 ) -> View:
     """Ask for a new root with these holders, and approve if this node can.
 

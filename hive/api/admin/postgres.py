@@ -31,7 +31,10 @@ if TYPE_CHECKING:
 
 @operation(cost=Cost.STORE)
 async def postgres_sync(
-    call: Call, wait_s: Annotated[int, Range(1, 3_600), "When to return with the progress."] = 60
+    call: Call,
+    wait_s: Annotated[
+        int, Range(1, 3_600), "After this many seconds, return the progress so far."
+    ] = 60,
 ) -> View:
     """Wait until Postgres has copied and indexed everything that is stored now."""
     follower = _follower(call)
@@ -45,7 +48,9 @@ async def postgres_sync(
 @operation(destructive=True, cost=Cost.STORE)
 async def postgres_restore(
     call: Call,
-    discard_refused: Annotated[bool, "Take over even if that deletes refused deltas."] = False,
+    discard_refused: Annotated[
+        bool, "Finish even if the node refuses some entries, and delete those from the database."
+    ] = False,
 ) -> View:
     """Verify and restore the database's contents, then make this node its owner."""
     follower, node = _follower(call), call.node

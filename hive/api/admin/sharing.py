@@ -68,7 +68,7 @@ from hive.wire.ids import Inception
 
 _POLL_S: Final = 0.1
 
-Founder = Annotated[str, "The person whose organisation is called `home`."]
+Founder = Annotated[str, "The name to show for the team's founder, whose organisation is `home`."]
 
 
 class Source(TypedDict):
@@ -259,7 +259,7 @@ async def project_bind(
     dry_run: bool = False,
     joining: Annotated[str, "For a dry run: the namespace that another federation offers."] = "",
 ) -> ProjectStatus:
-    """Choose the namespace of a project's memories, and take the person's own ones there."""
+    """Choose a project's namespace, and copy this person's memories of the project there."""
     node = call.node
     if joining and not dry_run:
         raise ConfigError("`joining` is only for a dry run", hint="leave it out")

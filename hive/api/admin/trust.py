@@ -249,7 +249,7 @@ async def org_records(call: Call) -> View:
 
 @operation(cost=Cost.ANSWER)
 async def admit_records(call: Call, records: Sequence[Encoded]) -> View:
-    """Admit and gossip trust records, then renew whatever they make renewable."""
+    """Verify and store trust records, send them to peers, and run the renewals that are due."""
     if len(records) > ITEM_COUNT_MAX:
         raise ConfigError(
             f"{len(records)} records", hint=f"at most {ITEM_COUNT_MAX} items per request"

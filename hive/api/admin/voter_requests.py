@@ -30,7 +30,9 @@ async def governance_request(
     voters: Annotated[Sequence[str], "Nodes, each as NAME, ORG/NAME or id."],
     faults: Annotated[int, Range(0, VOTER_COUNT_MAX)] | None = None,
     issuers: Annotated[Sequence[str], "Organisations that issue freshness statements."] = (),
-    charter_index: Annotated[int, "Fail unless this entry chose the present voters."] = 0,
+    charter_index: Annotated[
+        int, "Fail unless `governance_status` still returns this `charter_index`."
+    ] = 0,
 ) -> View:
     """Ask the root's holders for these voters, and approve. Each holder makes the same call.
 

@@ -98,7 +98,10 @@ class Dated(TypedDict, total=False):
     """For a job that writes in several requests."""
 
     named_at_ms: Annotated[
-        int, Range(0, 2**48), "Fail if sharing in `namespace` has stopped since this node time."
+        int,
+        Range(0, 2**48),
+        "Fail if a project has stopped sharing in `namespace` since this time, which is the "
+        "`now_ms` of `destination`.",
     ]
 
 
@@ -147,7 +150,9 @@ class Filters(TypedDict, total=False):
     kinds: Annotated[Sequence[str], Range(0, 32), "Only memories of one of these kinds."]
     source: Annotated[str, Range(0, 1_024), "Only memories from this source or import."]
     source_paths: Annotated[
-        Sequence[str], Range(0, 2), "With `source`: absolute paths of imports that it also means."
+        Sequence[str],
+        Range(0, 2),
+        "With `source`: also match what was imported from these absolute paths.",
     ]
     where: Annotated[
         Mapping[str, Any] | None,

@@ -177,7 +177,9 @@ async def _checked(call: Call, given: SignedBatch) -> tuple[Unsigned, bytes]:
 @operation(agents=True, cost=Cost.ANSWER)
 async def signing_renew(
     call: Call,
-    signature: Annotated[str, "Base64, over the renewal request. Empty only reads."] = "",
+    signature: Annotated[
+        str, "The signature of the renewal request, in base64. Without it, nothing is renewed."
+    ] = "",
 ) -> OwnRecord:
     """For a client that keeps its agent's key: get its record, or renew it, even if expired."""
     node, signed = call.node, _own_record(call)

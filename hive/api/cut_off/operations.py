@@ -88,7 +88,10 @@ async def cut_off_list(
     count: Annotated[int, Range(1, LIST_COUNT_MAX)] = 100,
     cursor: Cursor = "",
 ) -> CutOffPage:
-    """List what a fork, a seal or a policy cut off our or an expelled organisation's logs."""
+    """List this organisation's cut-off entries and held edits, and those of expelled ones.
+
+    A revocation, a fork or a policy can cut an entry off. No other read returns it.
+    """
     key = partial(call.shared.cursors.key, call.node, "cut_off_list")  # may write to the store
     opened = open_cursor(await key(), cursor) if cursor else b""
     after = (int.from_bytes(opened[:8]), opened[8:]) if opened else None

@@ -47,7 +47,7 @@ Links = Annotated[
     "links, you must choose.",
 ]
 HoldEdits = Annotated[
-    bool, "The ids matched a text, tag, kind or metadata: keep concurrent edits for review."
+    bool, "Keep concurrent edits for review. Set it if you chose the ids by their content."
 ]
 
 

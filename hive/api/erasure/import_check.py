@@ -106,13 +106,15 @@ async def import_erased(
     entries: Annotated[Sequence[ImportEntry], Range(0, ENTRY_COUNT_MAX)] = (),
     versions: VersionIds = (),
     project_terms: Annotated[
-        bool, "In the home's namespace or a project: also look for the terms of all the others."
+        bool,
+        "Also look for the terms that were erased in the home's namespace or in any project. "
+        "This applies only if `namespace` is one of those.",
     ] = False,
     also_in: Annotated[
         Sequence[str], Range(0, NAMESPACE_COUNT_MAX), "Further namespaces whose erasures count."
     ] = (),
 ) -> ErasedMatches:
-    """Report which entries have all of an erased version, or the term of an erased subject."""
+    """Report which entries contain a whole erased text, or a term of `hive subject erase`."""
     name = readable_namespace(call, namespace)
     names: list[str] = []
     for asked in (name, *(readable_namespace(call, other) for other in also_in)):

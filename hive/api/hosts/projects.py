@@ -122,7 +122,9 @@ async def project_reconnect(
     call: Call,
     org: str,
     addresses: Annotated[Sequence[str], Range(1, ADDRESS_COUNT_MAX)],
-    namespace: Annotated[str, "A relayed answer counts only if a contact holds this."] = "",
+    namespace: Annotated[
+        str, "An answer through a relay counts only if a node in contact holds this namespace."
+    ] = "",
 ) -> Reconnection:
     """Contact a member at the addresses of its invite, and wait for its answer."""
     node = call.node

@@ -69,7 +69,11 @@ class _Targets(NamedTuple):
 async def import_updates(
     call: Call, items: Annotated[Sequence[UpdateItem], Range(0, EDIT_COUNT_MAX)]
 ) -> WrittenIds:
-    """Update the first of these memories in one write. Pass the next item to `update`."""
+    """Apply several updates in one write, and return the ids of the new versions.
+
+    It stops before an item that needs more than a plain write, such as one that needs approval.
+    Pass that item to `update`, and then call again with the rest.
+    """
     return await _edit_first(call, Kind.SUPERSEDE, items, _update)
 
 
@@ -77,7 +81,11 @@ async def import_updates(
 async def import_invalidations(
     call: Call, items: Annotated[Sequence[InvalidationItem], Range(0, EDIT_COUNT_MAX)]
 ) -> WrittenIds:
-    """Invalidate the first of these links in one write. Pass the next item to `kg_invalidate`."""
+    """Invalidate several links in one write, and return the ids of the invalidations.
+
+    It stops before an item that needs more than a plain write, such as one that needs approval.
+    Pass that item to `kg_invalidate`, and then call again with the rest.
+    """
     return await _edit_first(call, Kind.INVALIDATE, items, _invalidate)
 
 

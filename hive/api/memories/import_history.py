@@ -144,9 +144,11 @@ async def import_history(
     call: Call,
     namespace: Namespace = None,
     cursor: Cursor = "",
-    outline: Annotated[bool, "Leave out the rows, if `import_rows` can return them."] = False,
+    outline: Annotated[
+        bool, "Leave out the records of imported rows, if `import_rows` can return them."
+    ] = False,
 ) -> HistoryPage:
-    """Read a namespace's import history, without the digests that `import_erased` looks up."""
+    """Read what was imported into a namespace, without the digests of erased texts and terms."""
     name = readable_namespace(call, namespace)
     call.disclose(name)
     is_first_page = not cursor
@@ -192,10 +194,15 @@ async def import_rows(
     namespace: Namespace = None,
     sources: Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX)] = (),
     digests: Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX)] = (),
-    until: Annotated[str, Range(0, 1_024), "The last `cursor` of the outline."] = "",
+    until: Annotated[
+        str, Range(0, 1_024), "The last `cursor` that `import_history` returned."
+    ] = "",
     cursor: Cursor = "",
 ) -> RowsPage:
-    """Read the rows that an outline of `import_history` lacks, or find their sources."""
+    """Read the records of imported rows that `import_history` leaves out with `outline`.
+
+    It returns the records of `sources`, and names the sources that have one of `digests`.
+    """
     name = readable_namespace(call, namespace)
     call.disclose(name)
     key = await call.shared.cursors.key(call.node, "import-history", call.agent, name)
@@ -317,7 +324,9 @@ async def import_states(
     call: Call,
     namespace: Namespace = None,
     versions: VersionIds = (),
-    confined: Annotated[bool, "Also for the operator, ids of other namespaces are absent."] = False,
+    confined: Annotated[
+        bool, "Report the ids of other namespaces as absent, also to the operator."
+    ] = False,
     heads: Annotated[bool, "Also report the memories that have concurrent versions."] = False,
     changes: Annotated[bool, "Also report the entries that are replaced or invalidated."] = False,
 ) -> ImportStates:
@@ -396,7 +405,11 @@ async def import_links(
     erased: Annotated[bool, "List only the ids of the agent's erased links from batches."] = False,
     import_source: Annotated[str, Range(0, 64)] = "",
 ) -> StoredLinks:
-    """List the links with the ids in `versions`, or else the agent's own, of `subjects` or all."""
+    """List stored links, so that an import can compare them with its file.
+
+    With `versions`, it lists the links with those ids. Otherwise it lists the agent's own links:
+    those whose subject is in `subjects`, or all of them if that is empty.
+    """
     name = readable_namespace(call, namespace)
     if erased:
         found = await trio.to_thread.run_sync(_erased_links, call.node.store, call.agent, name)

@@ -105,10 +105,10 @@ async def upgrade_draft(call: Call) -> UpgradeCharter:
 @operation(read_only=True, cost=Cost.ANSWER)
 async def upgrade(
     call: Call,
-    charter: Annotated[Encoded, "Not needed."] = "",
-    without: Annotated[Sequence[str], "Not needed."] = (),
+    charter: Annotated[Encoded, "Has no effect."] = "",
+    without: Annotated[Sequence[str], "Has no effect."] = (),
     wait_s: _Wait = WAIT_S,
-    dry_run: Annotated[bool, "Not needed."] = False,
+    dry_run: Annotated[bool, "Has no effect."] = False,
 ) -> UpgradeStatus:
     """Like `upgrade_status`, but fail unless the federation is on the current formats."""
     status = await upgrade_status(call, wait_s)

@@ -57,13 +57,20 @@ class Retirement(TypedDict):
 async def retire(
     call: Call,
     name: str,
-    to: Annotated[str, "The successor. By default, a newer namesake or a standby."] = "",
+    to: Annotated[
+        str, "The successor. By default, a newer node of the same name, or a standby."
+    ] = "",
     plan_only: Annotated[bool, "Check `sources`, return the plan, and change nothing."] = False,
-    accept_losses: Annotated[bool, "Needed for a node that does not answer."] = False,
-    sources: Annotated[Sequence[str], "Its backups, key backups or Postgres URLs."] = (),
-    passphrase: Annotated[str, "That of the key backups, in base64."] = "",
+    accept_losses: Annotated[
+        bool, "Retire a node that does not answer, although its data may be lost."
+    ] = False,
+    sources: Annotated[Sequence[str], "The node's backups, key backups or Postgres URLs."] = (),
+    passphrase: Annotated[str, "The passphrase of the key backups, in base64."] = "",
     planned_successor: Annotated[str, "Fail if the successor is no longer this one."] = "",
-    fingerprint: Annotated[str, "From the previous call, to learn of a rejection."] = "",
+    fingerprint: Annotated[
+        str,
+        "The previous call's `fingerprint`. The call then reports if that request was rejected.",
+    ] = "",
     wait_s: Annotated[int, Range(0, 300), "How long to wait for the root's holders."] = 0,
 ) -> Retirement:
     """Drain a node of this organisation, hand over its roles, and then revoke it for good."""

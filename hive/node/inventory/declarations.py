@@ -71,7 +71,7 @@ INVENTORY: Final = (
         meta=("withdrawal/*", "equivocation/*"),
     ),
     Item(
-        "Forgets that are not in their logs yet",
+        "Forgets that arrived before the earlier entries of their logs",
         Scope.REPLICATED,
         Backup.COPIED,
         Restore.KEPT,
@@ -113,7 +113,7 @@ INVENTORY: Final = (
         retire=Retire.REFUSED,
     ),
     Item(
-        "Subject cases, from which certificates are made",
+        "The records of `hive subject erase` (cases), from which certificates are made",
         Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
@@ -205,7 +205,7 @@ INVENTORY: Final = (
         meta=("standby-issuer", "standby-role", "invite-chains"),
     ),
     Item(
-        "Until when a retiring node refuses writes",
+        "The time until which a retiring node refuses writes",
         Scope.OWN,
         Backup.COPIED,
         Restore.REVERTED,
@@ -341,7 +341,7 @@ INVENTORY: Final = (
         meta=("kin", "other-orgs", "relays", "departure-announced", "workload-keys/*"),
     ),
     Item(
-        "Who kept copies in the federation before a move",
+        "After a move, the list of holders in the old federation, which may still have copies",
         Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
@@ -352,7 +352,7 @@ INVENTORY: Final = (
         retire=Retire.HISTORY,
     ),
     Item(
-        "The keys with which a returned member forgets what they shared before a move",
+        "The keys that let a member who left and rejoined forget what they shared before leaving",
         Scope.OWN,
         Backup.COPIED,
         Restore.KEPT,
@@ -421,7 +421,7 @@ INVENTORY: Final = (
         files=("first-settings.toml",),
     ),
     Item(
-        "The mark of an unfinished set-up",
+        "A file that exists while a home's first set-up is unfinished",
         Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
@@ -449,7 +449,7 @@ INVENTORY: Final = (
         retire=Retire.KEYS,
     ),
     Item(
-        "Agents without a key file, and last uses",
+        "The agents that have no key file, and the time of each agent's last call",
         Scope.SHARED,
         Backup.LEFT_OUT,
         Restore.KEPT,
@@ -478,7 +478,7 @@ INVENTORY: Final = (
         retire=Retire.AGENTS,
     ),
     Item(
-        "Old idempotency keys, until their migration",
+        "Idempotency keys in an old format, until they are converted",
         Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
@@ -532,7 +532,7 @@ INVENTORY: Final = (
         retire=Retire.HISTORY,
     ),
     Item(
-        "The earlier personal namespaces of promoted machines",
+        "The personal namespaces that machines used before they became standbys",
         Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
@@ -561,7 +561,7 @@ INVENTORY: Final = (
         meta=("relocations",),
     ),
     Item(
-        "Old projects, until their migration",
+        "The list of projects in an old format, until it is converted",
         Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
@@ -580,7 +580,7 @@ INVENTORY: Final = (
         retire=Retire.NAMED,
     ),
     Item(
-        "The ids that hooks gave to each conversation",
+        "The ids of the memories that hooks have added to each conversation",
         Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
@@ -589,7 +589,7 @@ INVENTORY: Final = (
         files=("mcp/conversations",),
     ),
     Item(
-        "The errors of captures",
+        "A list of the captures that failed, and their errors",
         Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
@@ -599,7 +599,7 @@ INVENTORY: Final = (
         name_eraser="capture_errors",
     ),
     Item(
-        "The digests of captured messages, and of those from when hive was off",
+        "The digests of captured messages, and of messages from periods of `hive mcp off`",
         Scope.SHARED,
         Backup.COPIED,
         Restore.MERGED,
@@ -619,7 +619,7 @@ INVENTORY: Final = (
         meta=("captured-log/*",),
     ),
     Item(
-        "The marks of erased messages from old captures",
+        "The digests of erased captured messages, in an old format",
         Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
@@ -630,7 +630,7 @@ INVENTORY: Final = (
         retire=Retire.HISTORY,
     ),
     Item(
-        "The probe vectors of your own embedding model",
+        "The vectors of fixed sample texts, with which hive calibrates your own embedding model",
         Scope.DERIVED,
         Backup.LEFT_OUT,
         Restore.KEPT,
