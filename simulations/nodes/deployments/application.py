@@ -20,6 +20,8 @@ PATIENCE_S: Final = 1
 """After this time without an answer, the client repeats its call."""
 CROWD_COUNT: Final = 5
 """The other orders of a step with `crowd`. Each has its own namespace, and so its own log."""
+FIRST_CROWD_NUMBER: Final = 50_000
+"""Other steps number their extra orders from 10,000 and 20,000, and each marker must be unique."""
 
 
 class Application:
@@ -84,7 +86,7 @@ class Application:
         problems: list[str] = []
         orders = [order]
         for position in range(CROWD_COUNT if "crowd" in step.options else 0):
-            number = 10_000 + CROWD_COUNT * step.number + position
+            number = FIRST_CROWD_NUMBER + CROWD_COUNT * step.number + position
             orders.append(Order(number, f"{order.namespace}/crowd-{position}"))
             self._guarantees.orders[number] = orders[-1]
 

@@ -16,6 +16,8 @@ from .hosts import Host
 from .model import PRIVATE, SharingModel
 
 _COUNT_MAX: Final = 1_000
+DELAYED_REVIEW_S: Final = 15
+"""Without a quorum, a review waits seconds for a lease. Later arrivals wait for the next review."""
 
 
 class Invariants:
@@ -60,10 +62,14 @@ class Invariants:
 
     async def check_homes(self, host: Host) -> None:
         """No text is only in a namespace that hosts no longer read, and no queued one is lost."""
-        store = self._world.node(host.node).store
-        last_row = store.last_row()
+        node = self._world.node(host.node)
+        last_row = node.store.last_row()
         stranded, lost = await self._homeless(host)
-        if stranded and store.last_row() != last_row:  # it may have arrived during the check
+        is_delayed = node.relocator.failure is not None
+        if stranded and is_delayed:
+            await self._world.advance(DELAYED_REVIEW_S)
+        # The text may have arrived during the check, or during a delayed review.
+        if stranded and (is_delayed or node.store.last_row() != last_row):
             stranded = sorted(set(stranded).intersection((await self._homeless(host))[0]))
         self._session.expect("P8", host.node, "text only in a left namespace", stranded, [])
         self._session.expect("P8", host.node, "text lost from the outbox", lost, [])
