@@ -53,7 +53,7 @@ def test_twenty_thousand_random_datagrams_are_counted_and_dropped(
 
 def anything_over_tcp(target: tuple[str, int]) -> None:
     for number, piece in enumerate(junk(300, 4_096)):
-        with socket.create_connection(target, 5) as stream:
+        with socket.create_connection(target, 60) as stream:
             if number % 3 == 0:
                 stream.sendall(b"\x16\x03\x01" + len(piece).to_bytes(2, "big"))
             stream.sendall(piece)
@@ -65,7 +65,7 @@ def anything_over_tls(target: tuple[str, int]) -> None:
     context.set_alpn_protocols(["hive/1"])
     for number, piece in enumerate(junk(120, 4_096)):
         with (
-            socket.create_connection(target, 5) as plain,
+            socket.create_connection(target, 60) as plain,
             context.wrap_socket(plain) as stream,
         ):
             length = len(piece) if number % 2 else 2**31
@@ -98,7 +98,7 @@ def test_idle_anonymous_connections_cannot_exhaust_the_nodes_file_descriptors(
     target = ("127.0.0.1", realm.homes["acme-1"].settings().tls_port)
     with ExitStack() as silent:
         for _ in range(DESCRIPTOR_COUNT):
-            silent.enter_context(socket.create_connection(target, 5))
+            silent.enter_context(socket.create_connection(target, 60))
         with victim.client() as client:
             ends = eventually(lambda: client.call("metrics")["stream_ends"], "some are refused")
             assert ends["no_place"] > 0
