@@ -10,15 +10,18 @@ import json
 from collections.abc import Container, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import fields, replace
+from pathlib import Path
 from typing import Final
 
 from hive.errors import HiveError, NotFound
+from hive.moving.switch import Switch
 from hive.node.config import NodeConfig
 from hive.node.inventory.files import undeclared_files
 from hive.node.inventory.stored import undeclared_in
 
 from .. import homes
 from ..disk import Image
+from ..machine import Machine
 from ..reference.model import Holdings, Model, Write
 from ..reference.ordered_keys import Key
 from ..script import RESTRICTED, agent_name
@@ -102,11 +105,28 @@ class Moves:
         await homes.found_and_move(first)
         await self._check_and_lift_policies(first.name)
         for machine in others:
-            await homes.follow(first, machine)
+            await self._follow(first, machine)
         await world.advance(SWEEP_S)
         await world.settle()
         await self._check(held[0], held[-1])
         session.report.counts["moves"] += 1
+
+    async def _follow(self, first: Machine, machine: Machine) -> None:
+        """A move is refused while the new federation lacks a policy that the following node knows.
+        The operator then proposes the file that the refusal names, and repeats the move."""
+        proposed = set[Path]()
+        while True:
+            try:
+                return await homes.follow(first, machine)
+            except Exception:
+                requested = set(Switch(machine.home.path).folder.glob("*.toml")) - proposed
+                if not requested:
+                    raise
+            for file in sorted(requested):
+                source = file.read_text()
+                await self._session.call(first.name, "policy_propose", source=source, approve=True)
+            await self._check_and_lift_policies(first.name)
+            proposed |= requested
 
     async def _check_and_lift_policies(self, node: str) -> None:
         """The organisation's restrictions outlive the move. The operator then lifts the write
