@@ -31,6 +31,7 @@ from hive.wire.ids import PeerId, RecordId
 PAGE_BYTES_MAX: Final = 1024 * 1024
 FETCH_ROUND_LENGTH: Final = 2
 """The delay between fetches doubles after this many without progress."""
+HEARD_COUNT_MAX: Final = 1_024
 BACKFILL_ATTEMPTS: Final = 8
 """After this many fetches without progress, a peer is assumed to lack the older entries."""
 
@@ -62,8 +63,8 @@ class Sync:
         """For each peer, the fetches of older entries since the last progress, and the time of the
         latest. A reply without entries looks like an announcement, so only attempts can count."""
         self.last_refusal = ""
-        self.has_heard = False
-        """Whether any peer has reported its log position since this node started."""
+        self.heard_from: set[PeerId] = set()
+        """The first peers that have reported their log positions since this node started."""
         self._highest_claim = (0, 0)
         self.forks = Forks(core, storage, ledger)
 
@@ -110,8 +111,9 @@ class Sync:
 
     def heard(self, peer: PeerId, generation: int, index: int) -> None:
         """Notes how far a peer says the log has grown."""
-        self.has_heard |= peer != self._core.own.peer
         if peer != self._core.own.peer:
+            if len(self.heard_from) < HEARD_COUNT_MAX:
+                self.heard_from.add(peer)
             self._highest_claim = max(self._highest_claim, (generation, index))
         if (generation, index) > self._position or self.is_backfilling:
             self.sources[peer] = generation, index

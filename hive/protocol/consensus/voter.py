@@ -346,7 +346,7 @@ class VoterRole:
         return is_new or now_us - self._progress_us < config.retry_us
 
     def _may_be_reverted(self) -> bool:
-        """Whether a sole voter that has just started should first compare its log with a peer's.
+        """Whether a sole voter that has just started should first compare its log with its peers'.
 
         After a revert to a disk snapshot, its own routine proposals would fork the log. The wait is
         short, and a client does not wait for a silent peer, because the node may be offline.
@@ -354,9 +354,13 @@ class VoterRole:
         host = self._host
         if self._now.monotonic_us >= self._catch_up_until_us or not self.raft.is_alone:
             return False
-        is_unconfirmed = not (host.sync.has_heard or self.has_client)
         # The roster is part of the log, so a reverted one may lack the peer that is ahead.
-        return host.sync.is_behind or (is_unconfirmed and len(host.members.nodes) > 1)
+        if host.sync.is_behind:
+            return True
+        # One answer is not enough, because that peer may be as stale as the snapshot.
+        peers = (peer_id(member.node, member.org) for member in host.members.nodes.values())
+        silent = (peer for peer in peers if peer != self._own and peer not in host.sync.heard_from)
+        return not self.has_client and len(host.members.nodes) > 1 and any(silent)
 
     def _may_be_ahead(self) -> bool:
         """Whether a sole voter's routine entries should wait for a peer to confirm a clock jump.

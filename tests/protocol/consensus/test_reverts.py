@@ -2,8 +2,9 @@
 
 import pytest
 
-from hive.protocol.consensus.service import RequestClose
+from hive.protocol.consensus.service import Propose, RequestClose
 from simulations.nodes.world import run_world
+from simulations.peers.governance.counter import INCREMENT
 from tests.protocol.consensus.consensus_world import Governed
 from tests.protocol.consensus.helpers import is_level, reverted_while_cut_off
 
@@ -20,6 +21,27 @@ def test_a_reverted_voter_refetches_its_entries_and_answers_become_final_again()
     hive.run(6)
     hive.ask(voter, RequestClose(at_ms))
     hive.until(lambda: all(hive.past(node, at_ms).final for node in hive.nodes))
+
+
+def test_a_reverted_voter_does_not_fork_its_log_because_a_stale_peer_answers_first():
+    hive = Governed(nodes=3, voters=1, orgs=["acme"], shipped_timers=True)
+    voter, stale, ahead = hive.nodes
+    hive.until(lambda: len(hive.log(voter).members.nodes) == 3 and is_level(hive))
+    snapshot = list(voter.disk.history)
+    hive.isolate(stale)
+    assert hive.increment(ahead).ok
+    hive.until(lambda: hive.count(ahead) == 1)
+    hive.world.stop(voter), hive.world.stop(ahead), hive.heal()
+    voter.disk.put(snapshot)
+    hive.trial.promises.truth.lost(voter.number)
+    hive.start(voter)
+    hive.until(lambda: hive.log(voter).sync.heard_from)
+    request = hive.world.ask(stale, Propose(INCREMENT, b"late"))
+    hive.run(0.2)
+    hive.start(ahead)
+    assert hive.until(lambda: stale.answers.get(request)).outcome.ok
+    hive.until(lambda: is_level(hive), 20)
+    assert hive.count(voter) == 2
 
 
 def test_the_anchor_of_a_withdrawn_branch_does_not_prevent_finality():

@@ -144,7 +144,7 @@ class Anchoring(Frontier):
         is_alone = log.voter is not None and log.voter.raft.is_alone
         if not is_alone or len(log.members.nodes) < 2 or self._wanted_ms > self.frontier_ms:
             return False
-        return not log.sync.has_heard
+        return not log.sync.heard_from
 
     def _anchored(self, began: Now, is_complete: bool, outcome: Outcome) -> None:
         self._is_proposing = False
