@@ -62,7 +62,7 @@ _BLOCK_START: Final = re.compile(
 """A bullet or a blank line."""
 _QUOTATION: Final = re.compile(r"^[ \t]*>[> \t]*", re.MULTILINE)
 _TABLE_HEAD: Final = re.compile(r"^[ \t]*\|.*\n[ \t]*\|[-:| \t]+$", re.MULTILINE)
-_PASSAGE_END: Final = re.compile(r"""[.!?;:]["')\]*_`]*(?=\s|\Z)|\|""")
+_PASSAGE_END: Final = re.compile(r"""[.!?;:|](?:(?<=\|)|["')\]*_`]*(?=\s|\Z))""")
 _CELL_END: Final = re.compile("[,;\t]")
 _MARKUP: Final = re.compile(r"\]\([^()\n]{0,512}\)|</?[A-Za-z][a-z0-9]{0,9}(?: [^<>\n]{0,512})?/?>")
 """The target of a Markdown link, or an HTML tag. Its letters interrupt a sentence."""
@@ -113,7 +113,8 @@ def _sentences(text: str) -> list[str]:
     folded = _fold(text)
     if ">" in folded:
         folded = _QUOTATION.sub("", folded)
-    blocks = _BLOCK_START.split(folded)
+    has_blocks = "\n" in folded or _BLOCK_START.match(folded)
+    blocks = _BLOCK_START.split(folded) if has_blocks else [folded]
     return [sentence for block in blocks for sentence in _PASSAGE_END.split(block) if sentence]
 
 
@@ -310,9 +311,8 @@ class Passages:
     def index_terms(self) -> set[str]:
         """What the index lists it under."""
         in_text = self.own | self._by_lines
-        passages = _without_brief(in_text | self._title | self._metadata)
-        if not (self.is_short or self._is_row):
-            passages |= in_text
+        passages = _without_brief(self._title | self._metadata)
+        passages |= _without_brief(in_text) if self.is_short or self._is_row else in_text
         return set(self.whole_marks).union(_marked(PASSAGE, passages))
 
     def has_text_of(self, other: Passages) -> bool:

@@ -26,7 +26,7 @@ _OWNER: Final = re.compile("^[^/]*")
 _QUOTES: Final = str.maketrans("\u2018\u2019\u201c\u201d\u00a0", "''\"\" ")
 # Indentation and spaces beside a quote may have a meaning, so they stay.
 _EXTRA_SPACES: Final = re.compile(r" (?<=[^\s'\"`] ) ++(?!['\"`])")
-_SENTENCE_START: Final = re.compile(r"(?:\n|[.!?] )([^\W\d_]++)(?=(?:,? |')\w)")
+_SENTENCE_START: Final = re.compile(r"[\n.!?](?:(?<=\n)|(?<!\n) )([^\W\d_]++)(?=(?:,? |')\w)")
 # Not the dots of `git add .` or `cd ..`.
 _FULL_STOP: Final = re.compile(r"(?:[\w%)\"]\.|[\u3002\u0964\u06d4])\Z")
 

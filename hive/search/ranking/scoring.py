@@ -30,7 +30,7 @@ from hive.search.storage.frequencies import count_rows
 from hive.search.storage.layout import Layout
 from hive.search.storage.postings import Piece, Postings, run_bounds
 from hive.search.storage.segments.columns import AnyColumns, SegmentedColumns
-from hive.search.text.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_terms
+from hive.search.text.analysis import LANGUAGE_TERMS, QueryTerms, term_list, variant_terms
 from hive.search.text.languages import WITH_VARIANTS, Language
 from hive.search.text.names import name_terms
 from hive.wire.clock import hlc_wall_ms
@@ -82,11 +82,11 @@ def row_terms(text: str, language: Language, labels: str, subject: str) -> NDArr
 
     All are looked up in one inverted index. The fingerprint takes two terms, low half first.
     """
-    words, mark = terms(f"{text} {labels}"), int.from_bytes(fingerprint(text, subject))
+    words, mark = term_list(f"{text} {labels}"), int.from_bytes(fingerprint(text, subject))
     if variants := variant_terms(text, language):
         variants.insert(0, VARIANTS_FOLLOW)
     others = [*name_terms(text), *variants, mark & 0xFFFFFFFF, mark >> 32, len(words)]
-    return np.concatenate((words, np.array(others, dtype=np.uint32)))
+    return np.array(words + others, dtype=np.uint32)
 
 
 def names_in(terms: list[int]) -> list[int]:

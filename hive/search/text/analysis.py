@@ -117,7 +117,9 @@ _JOINT: Final = re.compile(
     r"(?<=[a-z\d])(?=[A-Z][A-Za-z])|(?<=[A-Z])(?=[A-Z][a-z]{2})|(?<=[A-Za-z]{2})(?=\d)"
 )
 """Where the parts of `refreshToken`, `HTTPServer` and `python3` meet."""
-_POSSIBLE_JOINT: Final = re.compile(r"[A-Z\d](?<=[A-Za-z\d].)")
+_POSSIBLE_JOINT: Final = re.compile(
+    r"[A-Z\d](?:(?<=[A-Za-z\d][A-Z])(?=[A-Za-z])|(?<=[A-Za-z]{2}\d))"
+)
 """A text with a `_JOINT` has this too, which is much faster to search for."""
 _HEXADECIMAL: Final = re.compile(r"[0-9a-f]{4,}|[0-9A-F]{4,}")
 _WORD: Final = re.compile(r"[^\W_]+")
@@ -128,7 +130,7 @@ _COMPOUND: Final = re.compile(r"[^\W_]++(?>(?:[-._@/:][^\W_]++)*)(?:\+\+|#(?!\w)
 _PATH_SEPARATOR: Final = re.compile(r"(?<!\d)/|/(?!\d)")
 # Such as 2.5, 10:30, 128gb or 10-year-old.
 _AMOUNT: Final = re.compile(r"\d{1,4}(?:[.:]\d{1,3})?[-a-z]*+")
-_LONG_HEX: Final = re.compile(r"\b[0-9a-f]{32,128}\b")
+_LONG_HEX: Final = re.compile(r"[0-9a-f](?<!\w.)[0-9a-f]{31,127}\b")
 _CONTRACTION: Final = re.compile("(?<=\\w)['\u2019](?:s|d|m|ll|re|ve)\\b")
 STOP_WORDS: Final = frozenset(ENGLISH_WORDS.split("|"))
 QUESTION_WORDS: Final = frozenset(x for x in STOP_WORDS if x.startswith(("wh", "how")))
@@ -205,11 +207,18 @@ class Identifier(NamedTuple):
 
 def terms(text: str) -> NDArray[np.uint32]:
     """The terms under which a text is indexed. Accepts any string."""
+    return np.array(term_list(text), dtype=np.uint32)
+
+
+def term_list(text: str) -> list[int]:
+    """`terms` as a list."""
     spaced, runs = _split_scripts(text)
-    found = [*_stems(spaced), *_identifiers(spaced), *_bigrams(runs)]
-    found += [single for run in runs for single in _single_words(run)]
+    found = [*_stems(spaced), *_identifiers(spaced)]
+    if runs:
+        found += _bigrams(runs)
+        found += [single for run in runs for single in _single_words(run)]
     found += [id[:length] for id in _LONG_HEX.findall(spaced) for length in SHORT_HASH_LENGTHS]
-    return np.array(_hashes(found), dtype=np.uint32)
+    return _hashes(found)
 
 
 def variant_terms(text: str, language: Language | None = None) -> list[int]:
@@ -377,16 +386,11 @@ def _name_parts(text: str) -> list[int]:
     """The terms that a text gains if its joined names are written apart, as `go 1.22.3`."""
     if not _POSSIBLE_JOINT.search(text):
         return []
-    words = [
-        word
-        for word in text.split()
-        if not (word.isalpha() and (word.islower() or word.istitle())) and _JOINT.search(word)
-    ]
+    words = list(filter(_JOINT.search, filter(_POSSIBLE_JOINT.search, text.split())))
     if not words:
         return []
     joined = " ".join(words)
-    gained = set(terms(_WORD.sub(_apart, joined)).tolist()).difference(terms(joined).tolist())
-    return sorted(gained)
+    return sorted(set(term_list(_WORD.sub(_apart, joined))).difference(term_list(joined)))
 
 
 def _apart(word: re.Match[str]) -> str:
@@ -535,8 +539,10 @@ def _identifiers(text: str) -> Iterator[str]:
         if not is_prose:
             yield left + joint + right
     yield from (match[0] for match in _NUMBER_SEQUENCE.finditer(text))
-    yield from _SYMBOL_SUFFIX.findall(text)
-    yield from _SIGNED.findall(text)
+    if "+" in text or "#" in text:
+        yield from _SYMBOL_SUFFIX.findall(text)
+    if "+" in text or "-" in text:
+        yield from _SIGNED.findall(text)
 
 
 def _bigrams(runs: Iterable[str]) -> Iterator[str]:

@@ -63,4 +63,4 @@ def whole_grove(levels: Sequence[Sequence[bytes]]) -> bytes:
 def pick(grove: bytes, index: int, count: int) -> tuple[bytes, ...]:
     """Reads a leaf's audit path from a stored tree."""
     places = path_places(index, count)
-    return tuple(grove[place : place + DIGEST_BYTES] for place in places)
+    return tuple([grove[place : place + DIGEST_BYTES] for place in places])
