@@ -972,9 +972,10 @@ class Call:
         return {**done, "sequence": 0, "queued": True} if id in self.queued else done
 
     def require_stored(self, id: DeltaId) -> Held:
-        """A delta that `write` returned, whether or not the caller may read it."""
+        """A delta that `write` returned, whether or not the caller may read it. It may lack its
+        proof."""
         prepared = self.caller.preparation.deltas if self.caller.preparation else {}
-        held = prepared.get(id) or self.node.store.delta(id)
+        held = prepared.get(id) or self.node.store.delta_to_show(id)
         queued = self.queued.get(id) or outbox.queued_writes(self.node).get(id)
         if held is None and queued:
             return self.queued.setdefault(id, queued).held

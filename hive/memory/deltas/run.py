@@ -12,7 +12,7 @@ so ids and proofs are unchanged.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import field, replace
+from dataclasses import field
 from typing import Any, Final, Protocol
 
 from hive.errors import MalformedFrame
@@ -220,7 +220,10 @@ class Alone:
         return Digest(found.receipt.root) if is_same else None
 
     def received(self, receipt: ReceiptProof) -> Alone:
-        return Alone(replace(self.opening, receipt=receipt.to_bytes()), receipt)
+        bare = self.opening
+        encoded = receipt.to_bytes()
+        delta = Delta(bare.id, bare.header, bare.header_bytes, bare.proof, bare.body, encoded)
+        return Alone(delta, receipt)
 
 
 class UndecodedRun:

@@ -79,7 +79,8 @@ class Confirmations:
         if header.writer != own.inception:
             return False
         has_advanced = False
-        for key in ((header.chain, False), (header.chain, region != own.region)):
+        chain = header.chain
+        for key in ((chain, False), (chain, region != own.region)):
             known = self._longest.get(key)
             if known is None or header.sequence > known.sequence:
                 confirmation = Confirmation(held.delta.id, header.sequence, node, org, region)

@@ -192,7 +192,7 @@ class LagMonitor(Component):
     def receipt_counted(self, receipt: StorageReceipt, copy: Copy) -> None:
         signer = self.core.trust.chain_of(receipt.node_record)
         if signer and (copy.node, copy.backend) != (self.core.own.inception, LMDB):
-            held = self.core.pending.held(receipt.ids[-1])
+            held = self.core.pending.held(receipt.ids[-1], with_proof=False)
             self._confirm(held, signer.identity, signer.org, copy.region)
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
@@ -342,7 +342,7 @@ class LagMonitor(Component):
         assert isinstance(message, LogHeads)
         self._unanswered.pop(sender, None)
         contact = core.contacts.get(sender)
-        for held in filter(None, map(core.pending.held, message.ids)):
+        for held in filter(None, (core.pending.held(id, with_proof=False) for id in message.ids)):
             if contact and may_hold(held.delta.header.namespace):
                 region = core.contacts.regions.get(sender) or core.own.region
                 self._confirm(held, contact.chain.identity, contact.chain.org, region)

@@ -65,7 +65,7 @@ class OwnLogs:
         for span in reader.row_spans(self._row, last):
             if span.writer != own or (span.namespace, span.leaf) in added:
                 continue
-            for held in reader.rows_after(Row(span.rows[0] - 1), 1):
+            for held in reader.rows_after(Row(span.rows[0] - 1), 1, with_proof=False):
                 if held.row in span.rows:  # a damaged row is skipped
                     self._add(span.namespace, held.delta.header.chain)
                     added[span.namespace, span.leaf] = None

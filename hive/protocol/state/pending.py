@@ -287,9 +287,9 @@ class PendingStore:
         held = None if delta in self._deltas else self.held(delta)
         return held is not None and is_dropped(self._reader, held)
 
-    def held(self, delta: DeltaId) -> Held | None:
+    def held(self, delta: DeltaId, *, with_proof: bool = True) -> Held | None:
         """The delta as stored on disk, unless it was cut off."""
-        held = self._reader.delta(delta)
+        held = self._reader.delta(delta) if with_proof else self._reader.delta_to_show(delta)
         if held is None or not self.cuts:
             return held
         header = held.delta.header
