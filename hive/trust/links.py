@@ -23,7 +23,7 @@ from hive.trust.records import (
     SessionRecord,
 )
 from hive.trust.seals.paged_seals import SealPage
-from hive.wire.ids import DIGEST_BYTES, FederationId, Inception, RecordId
+from hive.wire.ids import DIGEST_BYTES, Digest, FederationId, Inception, RecordId
 from hive.wire.schema import Record
 
 DATED: Final = (RootRecord, OrgRecord, IssuerRecord, NodeRecord, AgentRecord, SessionRecord)
@@ -91,6 +91,9 @@ class Known(Protocol):
 
     def is_sound(self, key: PublicKey) -> bool:
         """The cached result of `keys.is_sound`."""
+
+    def verifies(self, key: PublicKey, label: str, subject: Digest, signature: bytes) -> bool:
+        """The result of `keys.verify`, which may be cached."""
 
     def highest_node_quota(self, org: Inception) -> int:
         """The highest quota in the known records of an organisation."""

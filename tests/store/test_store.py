@@ -158,6 +158,9 @@ def test_heads_are_found_by_namespace_and_by_author(store: AnyStore) -> None:
     assert store.namespaces("acm") == store.namespaces("acme/notes", "acme/notes") == ()
     assert store.heads("acme/notes") == tuple(h for h in by_chain if h.namespace == "acme/notes")
     bob = inception("bob")
+    for namespace in (*store.namespaces(), "absent"):
+        for count_max in (0, 1, 100):
+            assert store.log_count(namespace, count_max) == len(store.heads(namespace, count_max))
     assert store.heads_of(bob) == tuple(h for h in by_chain if h.author == bob)
 
 

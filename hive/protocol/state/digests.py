@@ -405,6 +405,8 @@ class Digests:
         self._leaves_max = leaves_max
         self._trees: dict[str, TimeTree] = {}
         self._heads: dict[str, Digest] = {}
+        self._crowded: set[str] = set()
+        """The namespaces that last had too many logs to compare. Those are counted, not read."""
         self._roots: dict[str, Digest] = {}
         self._leaf_count = 0
         self.slice = Slice()
@@ -428,12 +430,24 @@ class Digests:
     def heads(self, namespace: str) -> Digest:
         """The digest of a namespace's heads, or `MANY_HEADS` if there are too many to compare."""
         found = self._heads.get(namespace)
-        if found is None:
-            heads = self._reader.heads(namespace, HEADS_COMPARED_MAX + 1)
-            self.slice.spend(len(heads))
-            found = heads_digest(heads) if len(heads) <= HEADS_COMPARED_MAX else MANY_HEADS
-            if heads:
-                self._heads[namespace] = found
+        if found is not None:
+            return found
+        too_many = HEADS_COMPARED_MAX + 1
+        if namespace in self._crowded and self._reader.log_count(namespace, too_many) == too_many:
+            found = MANY_HEADS
+            count = too_many
+        else:
+            heads = self._reader.heads(namespace, too_many)
+            count = len(heads)
+            if count == too_many:
+                found = MANY_HEADS
+                self._crowded.add(namespace)
+            else:
+                found = heads_digest(heads)
+                self._crowded.discard(namespace)
+        self.slice.spend(count)
+        if count:
+            self._heads[namespace] = found
         return found
 
     def is_current(self, namespace: str) -> bool:

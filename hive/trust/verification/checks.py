@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 
 from hive.trust import links
 from hive.trust.capability import Capability, are_narrower, are_within, is_narrower_place
-from hive.trust.crypto.keys import PublicKey, verify
+from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed
 from hive.trust.links import DATED, IDENTITIES, Case, Requirement
 from hive.trust.records import (
@@ -432,8 +432,9 @@ def node_cap(quota: int) -> int:
 def forged_signature(case: Case) -> str | None:
     """Every signature verifies under the strict profile."""
     keys = _digests(key for need in case.requirements for key in need.keys)
+    label = case.record.LABEL
     for entry in case.signed.signatures:
         key = keys.get(entry.key_digest)
-        if key and not verify(key, case.record.LABEL, case.signed.subject, entry.octets):
+        if key and not case.known.verifies(key, label, case.signed.subject, entry.octets):
             return f"the signature of key {entry.key_digest.hex()[:12]} is invalid"
     return None

@@ -19,7 +19,7 @@ from typing import ClassVar, NamedTuple, cast
 from hive.errors import ConfigError, MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.trust import links
-from hive.trust.crypto.keys import PublicKey, is_sound
+from hive.trust.crypto.keys import PublicKey, is_sound, verify
 from hive.trust.envelope import Signed, parse_untrusted
 from hive.trust.ownership import OrgHistory
 from hive.trust.records import (
@@ -58,7 +58,8 @@ from hive.trust.verification.org_records import Allowance, Shelf
 from hive.trust.verification.void_records import VoidRecords
 from hive.wire import merkle
 from hive.wire.clock import HLC_AHEAD_MS_MAX
-from hive.wire.ids import Digest, FederationId, Inception, RecordId
+from hive.wire.codec import encode
+from hive.wire.ids import Digest, FederationId, Inception, RecordId, digest
 from hive.wire.schema import Record
 
 _LEAVES = (NodeRecord, AgentRecord, SessionRecord)
@@ -104,8 +105,9 @@ class TrustConfig:
     chain_cache_count: int = 20_000
     """Cached chains; a miss costs about 10 µs. 100 to 10^6."""
 
-    key_cache_count: int = 20_000
-    """Cached public-key checks; a miss costs 60 µs. 100 to 10^6."""
+    key_cache_count: int = 65_536
+    """Cached checks of public keys, and as many of signatures, about 150 B each. A miss costs
+    60 µs. It exceeds the agents of a large node, whose records are evicted. 100 to 10^6."""
 
     def __post_init__(self) -> None:
         for name in self.__slots__:
@@ -168,6 +170,7 @@ class TrustState:
         self._freshness: dict[bytes, Signed[FreshnessRecord]] = {}
         self._chains: OrderedDict[bytes, Chain] = OrderedDict()
         self._sound_keys: dict[PublicKey, bool] = {}
+        self._valid_signatures: set[Digest] = set()
         self._org_record_count = 0
         self._orgs: dict[bytes, None] = {}
         self.org_history = OrgHistory()
@@ -281,6 +284,20 @@ class TrustState:
                 self._sound_keys.clear()  # an `OrderedDict` for eviction would double the size
             known = self._sound_keys[key] = is_sound(key)
         return known
+
+    def verifies(self, key: PublicKey, label: str, subject: Digest, signature: bytes) -> bool:
+        """`keys.verify`. A state that is large enough to evict records remembers the valid
+        signatures, because it checks a record again each time that it reloads it."""
+        if len(self._records) < self._config.leaf_cache_count:
+            return verify(key, label, subject, signature)
+        checked = digest("signature", encode((*key.to_plain(), label, subject, signature)))
+        if checked not in self._valid_signatures:
+            if not verify(key, label, subject, signature):
+                return False
+            if len(self._valid_signatures) >= self._config.key_cache_count:
+                self._valid_signatures.clear()
+            self._valid_signatures.add(checked)
+        return True
 
     @property
     def org_count(self) -> int:

@@ -10,7 +10,7 @@ from hive.node.identity.records import agent_renewal
 from hive.node.issuer import rate_limit
 from hive.store.lmdb.reader import LmdbReader
 from hive.trust.records import AgentRecord
-from hive.trust.verification import checks
+from hive.trust.verification import state
 from simulations.benchmarks.fixtures.federation import key
 from tests.node.identity.helpers import newest, on_node, populated
 
@@ -31,7 +31,7 @@ def work(monkeypatch):
 
         monkeypatch.setattr(owner, name, counted)
 
-    count(checks, "verify")
+    count(state, "verify")
     for name in ("record", "record_page", "heads"):
         count(LmdbReader, name)
     return counts

@@ -172,3 +172,19 @@ def test_a_failed_disk_read_does_not_block_the_next_refresh(
     digests.slice.begin(1_000)
     assert next(digests.refresh(NOTES), "done") == "done"
     assert digests.root(NOTES) == Digests(replica.store, 8).states(NOTES)
+
+
+def test_a_namespace_with_too_many_logs_is_compared_again_once_it_has_fewer(monkeypatch) -> None:
+    monkeypatch.setattr(digests_module, "HEADS_COMPARED_MAX", 2)
+    replica = Replica(peer(1))
+    cached = Digests(replica.store, 8)
+    is_crowded = []
+    for number, author in enumerate((0, 1, 2, 0)):
+        for namespace, stamp in _carry_out(replica, "grow", author, 1, number):
+            cached.changed(namespace, stamp)
+        is_crowded.append(cached.heads(NOTES) == digests_module.MANY_HEADS)
+    assert is_crowded == [False, False, True, True]
+
+    monkeypatch.setattr(digests_module, "HEADS_COMPARED_MAX", 3)
+    cached.changed(NOTES, None)
+    assert cached.heads(NOTES) == digests_module.heads_digest(replica.store.heads(NOTES))

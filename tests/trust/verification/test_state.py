@@ -144,3 +144,18 @@ def test_freshness_repeated_is_admitted_and_kept_once() -> None:
 def test_signatures_are_not_part_of_an_id() -> None:
     again = dataclasses.replace(FED.root, signatures=())
     assert again.record.id_of(again.body) == FED.root.id
+
+
+def test_a_remembered_signature_is_valid_only_for_its_key_and_message(monkeypatch) -> None:
+    state = FED.state(config=TrustConfig(leaf_cache_count=1))
+    label, subject = FED.agent.record.LABEL, FED.agent.subject
+    valid = (key("issuer").public, label, subject, key("issuer").sign(label, subject))
+    others = (key("node").public, "node", FED.node.subject, key("node").sign(label, subject))
+    assert state.verifies(*valid)
+    for position, other in enumerate(others):
+        forged = (*valid[:position], other, *valid[position + 1 :])
+        assert not state.verifies(*forged)
+        assert not state.verifies(*forged)
+
+    monkeypatch.delattr("hive.trust.verification.state.verify")
+    assert state.verifies(*valid)
