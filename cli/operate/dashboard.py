@@ -7,6 +7,9 @@ import sys
 
 import click
 
+from hive.node.layout import CONFIG_FILE, absent
+from hive.system import exists
+
 from ..common.command import command
 from ..common.flags import warn_ignored
 from ..common.inputs import WholeHours
@@ -39,6 +42,8 @@ def dashboard(session: Session, no_browser: bool, port: int, hours: int, close: 
     is_running = session.is_node_running()
     if close:
         warn_ignored("with --close", "--no-browser", "--port", "--hours")
+        if not (is_running or exists(session.home / CONFIG_FILE)):
+            raise absent(session.home / CONFIG_FILE)
         closed = is_running and session.call_node("dashboard_close")["closed"]
         said = "Closed the dashboard." if closed else "The dashboard was not open."
         session.emit({"closed": closed}, said)

@@ -59,6 +59,7 @@ TOPICS: Final = (
     "audit.access",
     "admin.dashboard",
     "admin.dashboard_entries",
+    "admin.dashboard_graph",
     "admin.dashboard_health",
     "admin.clock",
     "admin.confirmation",

@@ -51,6 +51,8 @@ OTHER_ARGUMENTS = {
     ],
     "search": [{"text": "gasket"}],
     "context": [{"prompt": "Order a rubber gasket ring"}, {"prompt": SUBJECT}, {"topic": "gasket"}],
+    "dashboard_graph": [{"entity": name} for name in (None, SUBJECT, ALIAS, "valves")],
+    "dashboard_match": [{"match": [f"?s {MARK}relation ?o"]}, {"match": ["valves absent ?o"]}],
     "dashboard_search": [{"text": "gasket"}, {"text": ""}],
     "changes": [{"query": "gasket"}, {"query": f"{SUBJECT} {MARK}relation"}],
     "lineage": [FEDERATED],

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import trio
 
@@ -66,6 +66,8 @@ KEY_FILE_COUNT: Final = 64
 
 A small home thus has a key file for each agent, and half of the keyring is left for devices.
 """
+
+AgentList = Literal["agents", "other_agents"]
 
 
 def capabilities_of(plain: Sequence[Mapping[str, Any]]) -> tuple[Capability, ...]:
@@ -163,16 +165,20 @@ def agents(node: Node) -> list[View]:
     ]
 
 
-async def agent_page(node: Node, wanted: AgentFilter, count: int) -> View:
+async def agent_page(
+    node: Node, wanted: AgentFilter, count: int, only: AgentList | None = None
+) -> View:
     """Matching agents by name; `next` is the `after` of the next page, or None.
 
     An issuer also lists the agents of other nodes, except by last use, which it does not know.
     """
     await node.standbys.settled()
     listed, last = await node.agents.page(wanted, count)
+    if only == "other_agents":
+        listed, last = [], ""
     others: list[Signed[AgentRecord]] = []
     is_by_use = wanted.used_since_ms or wanted.used_until_ms != NEVER_MS
-    if node.identity.issuer_service.is_open and not is_by_use:
+    if node.identity.issuer_service.is_open and not is_by_use and only != "agents":
         others, last_other = await node.agent_directory.page(wanted, count)
         last = min(filter(None, (last, last_other)), default="")
     if last:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Final, NotRequired, Protocol, TypedDict
 
+from hive.api.admin.dashboard_graph import StatedLink, with_states
 from hive.api.calls.arguments import Prefix
 from hive.api.calls.call import Call, CallScope
 from hive.api.calls.drafts import question
@@ -12,6 +13,7 @@ from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Hit, NamespaceCount, Recollection, Warned
 from hive.api.calls.schema import Range
 from hive.api.charters import org_names
+from hive.api.graph.arguments import named_delta
 from hive.api.memories.reading import Count, recollection, taxonomy
 from hive.api.memories.scoping import internal_namespaces
 from hive.errors import StateError
@@ -52,7 +54,9 @@ class Found(TypedDict):
     """Memories, best first, and the rest of a recall's result."""
 
     memories: list[Hit]
+    links: NotRequired[list[StatedLink]]
     recall: NotRequired[Recollection]
+    named: NotRequired[Annotated[str, "The id of which the text is the start."]]
 
 
 class NamespaceView(NamespaceCount):
@@ -120,14 +124,19 @@ async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Co
     call.scope = CallScope(prefix, is_internal=internal_namespaces(call))
     text, namespaces = question(text), call.namespaces(prefix)
     call.warnings += namespace_warnings(call, prefix, {})
+    result: Found = {"memories": []}
+    if named := named_delta(call, text.strip().lower()):
+        result["named"] = named.delta.id.hex()
     if not (namespaces and text.strip()):
-        return {"memories": []}
+        return result
     asked = commands.Recall(Inception(b""), text, prefix, count, folds=True, now_ms=call.now_ms)
     answer = await call.node.storage.recaller.recall(asked, namespaces)
     found = await recollection(call, answer, asked, None, final=False)
-    if not (found["hits"] or found["links"]):
-        return {"memories": []}
-    return {"memories": found["hits"], "recall": {**found, "hits": []}}
+    if found["hits"] or found["links"]:
+        result["memories"] = found["hits"]
+        result["links"] = with_states(found["links"], call.now_ms)
+        result["recall"] = {**found, "hits": [], "links": []}
+    return result
 
 
 @operation(read_only=True, cost=Cost.STORE)

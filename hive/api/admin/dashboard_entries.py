@@ -2,31 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Annotated, Final, NotRequired, TypedDict, cast
 
+from hive.api.admin.dashboard_graph import interval_state, stance_name
 from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
+from hive.api.calls.results import Memory
 from hive.api.calls.schema import Range
+from hive.api.graph.evidence import mark_links
 from hive.api.graph.lineage import LineageItem, traced_items
+from hive.api.memories.batch_reader import Detail, read_memories
 from hive.api.read_gate import currency_warnings
 from hive.errors import ConfigError
-from hive.graph.marks import link_markings, stance_of
+from hive.graph.marks import link_markings
 from hive.graph.model import fact_of, format_time
+from hive.graph.shapes import FlawedSource, LinkView, Stance
 from hive.memory.deltas.bodies import (
     ForgetBody,
     InvalidateBody,
     LinkBody,
     LinkBodyV2,
-    content_of,
     searchable_text,
 )
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
-from hive.memory.stored_text import TextSource, stored
+from hive.memory.queries.filters import NO_FILTER
+from hive.memory.stored_text import TextSource, derived, stored
 from hive.node.concurrency.pacing import paced_map
+from hive.node.presentation.views import LINE_TEXT_MAX
 from hive.protocol.ports import Row
 from hive.wire.ids import DIGEST_BYTES, digest
 
@@ -57,6 +63,12 @@ class DashboardEntry(LineageItem):
     object: NotRequired[str]
     valid_from: NotRequired[str | None]
     valid_until: NotRequired[str | None]
+    stance: NotRequired[Annotated[str, "dispute or confirmation, for such a link."]]
+    confirmed_by: NotRequired[list[Stance]]
+    rests_on: NotRequired[list[FlawedSource]]
+    author_revoked: NotRequired[str]
+    evidence_truncated: NotRequired[bool]
+    memory: NotRequired[Annotated[Memory, "As `list` gives it, but with the start of its text."]]
 
 
 class DashboardEntries(TypedDict):
@@ -106,9 +118,16 @@ def _kinds_after(call: Call, row: int | None) -> set[int]:
 
 @operation(read_only=True, cost=Cost.ANSWER)
 async def dashboard_entries(call: Call, ids: Ids) -> DashboardEntries:
-    """Show deltas of any kind as they are now, with their states and disputes."""
-    items = await traced_items(call, await _stored(call, ids))
-    return {"entries": await paced_map(partial(_entry, call), items)}
+    """Show deltas of any kind as they are now, with their states and evidence."""
+    deltas = await _stored(call, ids)
+    items = await traced_items(call, deltas)
+    found = await read_memories(call, [held.delta.id for held in deltas], Detail.FULL)
+    memories = {memory["id"]: memory for memory in found}
+    entries = await paced_map(partial(_entry, call, memories), items)
+    # `mark_links` reads only a link's id and namespace.
+    links = [cast("LinkView", entry) for entry in entries if "relation" in entry]
+    await mark_links(call, links, NO_FILTER, "")
+    return {"entries": entries}
 
 
 async def _stored(call: Call, ids: Sequence[str]) -> list[Held]:
@@ -118,7 +137,7 @@ async def _stored(call: Call, ids: Sequence[str]) -> list[Held]:
     return [held for held in await paced_map(call.get, wanted) if held]
 
 
-def _entry(call: Call, item: LineageItem) -> DashboardEntry:
+def _entry(call: Call, memories: Mapping[str, Memory], item: LineageItem) -> DashboardEntry:
     entry = cast("DashboardEntry", {**item, "is_cut": False})
     if (held := call.get(bytes.fromhex(item["id"]))) is None:
         return entry
@@ -127,23 +146,30 @@ def _entry(call: Call, item: LineageItem) -> DashboardEntry:
         entry["text"] = ""
         entry["remark"] = body.reason
     elif isinstance(body, LinkBody | LinkBodyV2):
-        _add_link(entry, body, TextSource.of(held.delta))
-    elif body and (content := content_of(body)):
+        _add_link(entry, body, TextSource.of(held.delta), call.now_ms)
+    elif memory := memories.get(item["id"]):
+        text = memory["text"]
+        entry["memory"] = {**memory, "text": derived(text[:LINE_TEXT_MAX], text)}
+        entry["is_cut"] = len(text) > LINE_TEXT_MAX
+    elif body:
         entry["is_cut"] = len(searchable_text(body)) > len(item["text"])
-        entry["valid_from"] = format_time(content.valid_from_ms) if content.valid_from_ms else None
     return entry
 
 
-def _add_link(entry: DashboardEntry, body: LinkBody | LinkBodyV2, source: TextSource) -> None:
+def _add_link(
+    entry: DashboardEntry, body: LinkBody | LinkBodyV2, source: TextSource, now_ms: int
+) -> None:
     if (fact := fact_of(body)) is None:
         return
-    is_stance = stance_of(fact.relation, fact.object) is not None
-    if is_stance and (reason := next(link_markings(fact)).text):
+    if stance := stance_name(fact.subject, fact.relation, fact.object):
+        entry["stance"] = stance
         entry["text"] = ""
-        entry["remark"] = stored(reason, source)
+        entry["remark"] = stored(next(link_markings(fact)).text, source)
         return
     entry["subject"] = stored(fact.subject, source)
     entry["relation"] = stored(fact.relation, source)
     entry["object"] = stored(fact.object, source)
     entry["valid_from"] = format_time(fact.valid_from_ms)
     entry["valid_until"] = format_time(fact.valid_until_ms)
+    if interval_state(entry["valid_from"], None, now_ms) == "upcoming":  # a lineage omits this
+        entry["states"] = [*entry.get("states", ()), "upcoming"]

@@ -1,17 +1,22 @@
-"""The dashboard's reports on expiries, replication lag and erasure. Each has a bounded size."""
+"""The dashboard's findings, and its bounded reports on expiries, replication lag and erasure."""
 
 from __future__ import annotations
 
 from typing import Any, Final, TypedDict
 
+from hive.api.admin.monitoring import survey
+from hive.api.admin.tokens import revoked_agents
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.erasure.requests import SubjectRequest, request_view, stored_requests
 from hive.federation.file import newest
 from hive.federation.renewal import WARNING_MS, ends_of, is_ending
+from hive.node.monitoring.doctor import current_report, scan_report
 from hive.node.monitoring.federation import partners, renewals
 from hive.node.monitoring.federation.expiry import REMEDIES
 from hive.node.monitoring.resources import erasure
+from hive.node.monitoring.resources.embedder import embedder_advice
+from hive.node.presentation.views import View
 from hive.node.runtime.maintenance.replication_lag import replication_status
 from hive.store.lmdb.erasure.rewrite import erased_count
 from hive.trust.records import DAY_MS, OrgRecord
@@ -72,6 +77,32 @@ class RequestStates(TypedDict):
     request_count: int
 
 
+@operation(read_only=True, cost=Cost.STORE)
+async def dashboard_findings(call: Call) -> View:
+    """Report the findings of `doctor` that need no scan. It is cheap enough to poll."""
+    stamp = await _stamp(call)
+    return {**current_report(call.node), **stamp}
+
+
+@operation(read_only=True, cost=Cost.STORE)
+async def dashboard_scan(call: Call) -> View:
+    """Report the other findings of `doctor`, and its advice. It reads the whole store."""
+    stamp = await _stamp(call)
+    surveyed, advice = await survey(call)
+    return {
+        "findings": await scan_report(call.node, surveyed),
+        "advice": advice + await embedder_advice(call.node),
+        **stamp,
+    }
+
+
+async def _stamp(call: Call) -> View:
+    """A scan can name a user's scope, so the page drops it when `erased_scope_count` changes."""
+    stored = call.node.store.namespaces()
+    visible = await call.node.driver.erased_scopes.visible(stored)
+    return {"checked_at_ms": call.now_ms, "erased_scope_count": len(stored) - len(visible)}
+
+
 @operation(read_only=True, cost=Cost.ANSWER)
 async def dashboard_expiries(call: Call) -> Expiries:
     """List the next 100 expiries of the root, organisations, this node's issuer and tokens."""
@@ -114,7 +145,7 @@ async def dashboard_expiries(call: Call) -> Expiries:
             is_near=token["expires_at_ms"] - now_ms < TOKEN_WARNING_MS,
             remedy=f"Create a new one: `hive token create --agent {token['agent']}`.",
         )
-        for token in call.shared.tokens.expiring(now_ms, ROW_COUNT_MAX + 1)
+        for token in call.shared.tokens.expiring(now_ms, ROW_COUNT_MAX + 1, revoked_agents(call))
     ]
     # Tokens must not push the few trust records out of the list.
     found.sort(key=lambda each: (each["kind"] == "token", each["expires_at_ms"]))

@@ -26,6 +26,7 @@ from hive.node.monitoring.resources.disk import retry_disk
 from hive.node.monitoring.resources.embedder import embedder_advice
 from hive.node.monitoring.writes import await_first_lease
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Finding
 from hive.node.reporting.metrics import ARRIVAL_COUNT_MAX
 from hive.node.runtime.maintenance.replication_lag import replication_status
 from hive.protocol.durability.commands import MeasureLag
@@ -101,6 +102,13 @@ async def arrivals(call: Call, count: int = ARRIVAL_COUNT_MAX) -> View:
 @operation(read_only=True, cost=Cost.STORE)
 async def doctor(call: Call) -> View:
     """Diagnose problems and suggest a fix for each."""
+    surveyed, advice = await survey(call)
+    found = await diagnose(call.node, surveyed)
+    return {**found, "advice": advice + await embedder_advice(call.node)}
+
+
+async def survey(call: Call) -> tuple[list[Finding], list[str]]:
+    """Lets a starting node settle. Returns the findings that need other nodes, and advice."""
     await becomes_fresh(call)
     await await_first_lease(call.node)
     await call.node.driver.ask(MeasureLag(may_connect=True))
@@ -109,9 +117,7 @@ async def doctor(call: Call) -> View:
     advice += partners.advice(call.node) + renewals.advice(call.node, call.now_ms)
     advice += custody.advice(call.node) + standby_roles.advice(call.node)
     single_copies, backup_advice = await copies.single_copy_report(call.node)
-    advice += backup_advice
-    found = await diagnose(call.node, single_copies)
-    return {**found, "advice": advice + await embedder_advice(call.node)}
+    return single_copies, advice + backup_advice
 
 
 @operation(read_only=True, cost=Cost.STORE)

@@ -104,7 +104,7 @@ async def token_list(
     await call.node.standbys.settled()
     await call.node.postponed.finish(Feature.TOKENS)
     inception = find_agent(call.node, agent).hex() if agent else ""
-    without = [] if agent else _revoked_agents(call)
+    without = [] if agent else revoked_agents(call)
     found = call.shared.tokens.listed(
         inception, offset, limit + 1, is_shared=call.node.standbys.is_member, without=without
     )
@@ -135,7 +135,7 @@ async def token_revoke(call: Call, id: Annotated[str, "Its id, or the token."]) 
     return {**_info(token), "unreached": unreached}
 
 
-def _revoked_agents(call: Call) -> list[str]:
+def revoked_agents(call: Call) -> list[str]:
     """The inceptions in hex of the revoked agents with tokens, unless they have a later record."""
     node = call.node
     revocations = filter(None, map(node.trust.signed, node.trust.revocation_ids()))

@@ -150,6 +150,7 @@ async def list_agents(
     idle_for_s: Annotated[Age | None, "Only agents that made no call for this long."] = None,
     after: Annotated[Name, "The `next` of the previous page."] = "",
     limit: Annotated[int, Range(1, BATCH_COUNT_MAX)] = BATCH_COUNT_MAX,
+    only: Annotated[agents.AgentList | None, "Fill only this list, and page through it."] = None,
 ) -> View:
     """List this node's agents by name, with their rights, assertions and last use."""
     wanted = AgentFilter(
@@ -159,7 +160,7 @@ async def list_agents(
         used_since_ms=max(1, call.now_ms - used_within_s * 1_000) if used_within_s else 0,
         used_until_ms=max(0, call.now_ms - idle_for_s * 1_000) if idle_for_s else NEVER_MS,
     )
-    return await agents.agent_page(call.node, wanted, limit)
+    return await agents.agent_page(call.node, wanted, limit, only)
 
 
 @operation(cost=Cost.ANSWER)

@@ -239,7 +239,9 @@ def _warn_if_partial(call: Call, prefix: str) -> None:
         name = prefix if covers_namespace(audited, prefix) else audited
         if not (prefix or node.own.org in node.access.holders.of(name)):
             continue
-        if not (node.access.may_hold(node.own.peer, name) and stored(name, "", 1)):
+        is_replicated = any(covers_namespace(wanted, name) for wanted in node.network.interest)
+        is_stored = is_replicated or bool(stored(name, "", 1))
+        if not (node.access.may_hold(node.own.peer, name) and is_stored):
             call.warnings.append(f"this node has no read log of {name}: ask a node that stores it")
         elif node.own.org not in node.access.holders.owners(name):
             call.warnings.append(f"only the owners of {name} see what other organisations recorded")

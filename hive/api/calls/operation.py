@@ -36,6 +36,7 @@ _REPORTS: Final = frozenset(
         *("aggregate", "claim_list", "policy_action"),
         *("audit_export", "audit_log", "audit_reads", "backup", "bundle", "originals_bundle"),
         *("cut_off_list", "dashboard_entries", "dashboard_namespaces", "dashboard_search"),
+        *("dashboard_graph", "dashboard_match"),
         *("outbox_list", "subject_export", "subject_find", "subject_requests"),
     }
 )

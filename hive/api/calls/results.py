@@ -345,6 +345,9 @@ class Change(Entry):
     event: NotRequired[Annotated[str, "memory, link, dispute, confirmation or retraction."]]
     reason: NotRequired[Annotated[str, "Of a dispute, confirmation or retraction."]]
     about: NotRequired[Annotated[Entry, "Its relevant target, unless that is forgotten."]]
+    may_be_unrelated: NotRequired[
+        Annotated[bool, "A forget that the node can no longer compare with the query."]
+    ]
     subject: NotRequired[Annotated[str, "Of a link, until it is erased."]]
     relation: NotRequired[str]
     object: NotRequired[str]
@@ -358,6 +361,9 @@ class Changes(Warned):
     cursor: str
     has_more: NotRequired[
         Annotated[bool, "The call reached its work limit; continue with `cursor`."]
+    ]
+    has_unfollowed_matches: NotRequired[
+        Annotated[bool, "Of the query's earlier matches, only the best 200 report a forget."]
     ]
     reach: NotRequired[ReachReport]
 

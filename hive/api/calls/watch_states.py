@@ -73,6 +73,8 @@ class WatchState:
         """Forgets up to this row came before the state, so any of them may be relevant."""
         self.is_unseeded = False
         """The search for a query's stored matches is still due, so any forget may be relevant."""
+        self.has_unfollowed_matches = False
+        """A query had more stored matches than a watch follows, so it misses some forgets."""
         self.has_overflowed = False
         """A filter has matched too many ids to keep, so any forget may be relevant."""
 

@@ -51,14 +51,14 @@ def write_lock(call: Call, namespace: str) -> trio.Lock:
 def node_name(call: Call, text: str, field: str = "entity") -> str:
     """The full id if the text is a prefix of a readable memory's id, else an entity's name."""
     name = checked_name(text, field)
-    held = _memory(call, name)
+    held = named_delta(call, name)
     return held.delta.id.hex() if held else name
 
 
 def require_citable(call: Call, namespace: str, names: Iterable[str]) -> None:
     """Refuses to write a memory's id where nodes that may not hold the memory would receive it."""
     for name in names:
-        held = _memory(call, name) if len(name) == 64 else None
+        held = named_delta(call, name) if len(name) == 64 else None
         if held is None:
             continue
         if not call.node.access.may_cite(namespace, home := held.delta.header.namespace):
@@ -68,7 +68,8 @@ def require_citable(call: Call, namespace: str, names: Iterable[str]) -> None:
             )
 
 
-def _memory(call: Call, name: str) -> Held | None:
+def named_delta(call: Call, name: str) -> Held | None:
+    """The readable delta whose id starts with this text, if the text has 8 or more hex digits."""
     try:
         return call.find(name) if _ID_PREFIX.fullmatch(name) else None
     except NotFound:

@@ -36,6 +36,8 @@ def change_of(call: Call, event: Event) -> Change:
     if event.name:
         change["event"] = event.name
         change["reason"] = stored(event.reason, TextSource.of(event.held.delta))
+    if event.may_be_unrelated:
+        change["may_be_unrelated"] = True
     if event.about:
         change["about"] = with_link_text(call, entry(call, event.about), event.about)
     return with_link_text(call, change, event.held) if event.name == "link" else change

@@ -38,6 +38,8 @@ class Event(NamedTuple):
     about: Held | None = None
     """Its first relevant target that is not forgotten."""
     is_superseded: bool = False
+    may_be_unrelated: bool = False
+    """It is a forget that is reported only because the watch has lost its list of matches."""
 
 
 def plain_event(call: Call, held: Held) -> Event:

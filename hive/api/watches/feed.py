@@ -190,6 +190,8 @@ class Feed:
             page["has_more"] = True
         if self.topic:
             self.topic.verdicts = {}
+            if self.topic.state.has_unfollowed_matches:
+                page["has_unfollowed_matches"] = True
             if self.asks_remote_at <= trio.current_time():
                 await self._add_remote(self.topic, page)
                 is_full = len(page["changes"]) == self.count

@@ -96,6 +96,8 @@ class Topic(EventReader):
         asked, _ = await call.node.storage.vectoriser.prepare(query)
         hits = (await call.node.indexer.rank(asked)).hits
         await self._match_stored(hit.delta_id for hit in hits)
+        if len(hits) == SEED_COUNT and hits[-1].delta_id in self.state.matched:
+            self.state.has_unfollowed_matches = True
 
     async def _seed_later(self) -> None:
         """If it fails, the watch goes on reporting every forget."""
@@ -136,13 +138,12 @@ class Topic(EventReader):
         strong = await self._strong_among(texts)
         found, matched = [], self.state.matched
         for each in events:
-            is_blind = self.is_blind_to(each.held)
-            targets = [
-                id for id in each.targets if is_blind or about[id] in strong or id in matched
-            ]
+            known = [id for id in each.targets if about[id] in strong or id in matched]
+            targets = list(each.targets) if self.is_blind_to(each.held) else known
             if each.text in strong or targets:
                 target = next((self.find(id) for id in targets if about[id]), None)
-                found.append(each._replace(targets=targets or each.targets, about=target))
+                event = each._replace(targets=targets or each.targets, about=target)
+                found.append(event._replace(may_be_unrelated=bool(targets and not known)))
                 if each.name != "retraction":
                     delta = each.held.delta
                     matched.add(delta.id)

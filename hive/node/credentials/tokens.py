@@ -189,10 +189,12 @@ class TokenTable:
             return True
         return bool(self._file.query("SELECT 1 FROM revoked WHERE sha256 = ?", sha256))
 
-    def expiring(self, now_ms: int, count: int) -> list[StoredToken]:
-        """The valid tokens that expire next, soonest first."""
+    def expiring(self, now_ms: int, count: int, without: Sequence[str]) -> list[StoredToken]:
+        """The valid tokens that expire next, soonest first, except those of some agents."""
         where = "WHERE expires_at_ms > 0 AND expires_at_ms > ?"  # the first term selects the index
-        return self._select(f"{where} ORDER BY expires_at_ms LIMIT ?", now_ms, count)
+        where += " AND inception NOT IN (SELECT value FROM json_each(?))"
+        order = "ORDER BY expires_at_ms LIMIT ?"
+        return self._select(f"{where} {order}", now_ms, json.dumps(without), count)
 
     def require(self, sha256: str) -> StoredToken:
         """The valid token with this hash; raises `Unauthenticated`."""

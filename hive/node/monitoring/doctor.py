@@ -1,4 +1,8 @@
-"""The report of `hive doctor`: the findings of `health` after fresh trials, and full scans."""
+"""The report of `hive doctor`: the findings of `health` after fresh trials, and full scans.
+
+An open dashboard shows the same findings in two parts. It polls `current_report`, and calls
+`scan_report` on request.
+"""
 
 from __future__ import annotations
 
@@ -35,13 +39,22 @@ _SEVERITIES: Final = ("error", "warning", "info")
 
 async def diagnose(node: NodeParts, surveyed: Sequence[Finding]) -> View:
     """Every finding, errors first. `surveyed` are those that needed answers of other nodes."""
-    await search.try_search(node)
-    await embedder.try_model(node)
-    if not node.driver.is_commit_late:  # the trial would wait too
-        await trio.to_thread.run_sync(try_write, node.store)
+    await _run_trials(node)
     common = health.common_findings(node, write_findings(node))
-    keys = [*await stolen_keys.findings(node), *key_backups.agent_findings(node)]
-    return await trio.to_thread.run_sync(_report, node, [*common, *keys, *surveyed])
+    found = [*common, *await _key_findings(node), *surveyed]
+    return await trio.to_thread.run_sync(_whole_report, node, found)
+
+
+def current_report(node: NodeParts) -> View:
+    """The part of `diagnose` that only reads what the node has recorded."""
+    return _report(node, health.common_findings(node, write_findings(node)))
+
+
+async def scan_report(node: NodeParts, surveyed: Sequence[Finding]) -> list[Finding]:
+    """The findings of `diagnose` that `current_report` lacks. A failed trial appears there."""
+    await _run_trials(node)
+    found = [*await _key_findings(node), *surveyed]
+    return _ranked(found + await trio.to_thread.run_sync(_scan_findings, node))
 
 
 def doctor(node: NodeParts, on_writes: Sequence[Finding] | None = None) -> View:
@@ -51,28 +64,53 @@ def doctor(node: NodeParts, on_writes: Sequence[Finding] | None = None) -> View:
     """
     try_write(node.store)
     on_writes = write_findings(node) if on_writes is None else on_writes
-    return _report(node, health.common_findings(node, on_writes))
+    return _whole_report(node, health.common_findings(node, on_writes))
 
 
-def _report(node: NodeParts, common: Sequence[Finding]) -> View:
-    findings = [
-        *common,
+async def _run_trials(node: NodeParts) -> None:
+    await search.try_search(node)
+    await embedder.try_model(node)
+    if not node.driver.is_commit_late:  # the trial would wait too
+        await trio.to_thread.run_sync(try_write, node.store)
+
+
+async def _key_findings(node: NodeParts) -> list[Finding]:
+    return [*await stolen_keys.findings(node), *key_backups.agent_findings(node)]
+
+
+def _scan_findings(node: NodeParts) -> list[Finding]:
+    return [
         *key_backups.backup_findings(node),
         *store.scan_findings(node),
         *node.facades.diagnostics.holder_findings(),
         *recovery.cut_off_findings(node),
+    ]
+
+
+def _whole_report(node: NodeParts, found: Sequence[Finding]) -> View:
+    return _report(node, [*found, *_scan_findings(node)])
+
+
+def _report(node: NodeParts, found: Sequence[Finding]) -> View:
+    findings = [
+        *found,
+        *node.facades.diagnostics.fork_findings(),
         *shared_state.rule_findings(node),
     ]
     findings += _past_refusals(node, {finding["code"] for finding in findings})
-    findings = membership.with_findings(node, findings)
-    findings.sort(key=lambda finding: _SEVERITIES.index(finding["severity"]))
+    findings = _ranked(membership.with_findings(node, findings))
     refuses = any(
         finding["severity"] == "error" and finding["code"] != Code.INCONSISTENT.label
         for finding in findings
     )
-    ranked = [{**finding, "harm": harm_of(finding)} for finding in findings]
-    report = {"refuses_writes": refuses, "findings": ranked}
+    report = {"refuses_writes": refuses, "findings": findings}
     return {**report, "paths": paths} if (paths := network_checks.paths(node)) else report
+
+
+def _ranked(findings: Sequence[Finding]) -> list[Finding]:
+    """Errors first, and each finding with its harm."""
+    ordered = sorted(findings, key=lambda finding: _SEVERITIES.index(finding["severity"]))
+    return [{**finding, "harm": harm_of(finding)} for finding in ordered]
 
 
 def _past_refusals(node: NodeParts, current: Container[str]) -> list[Finding]:

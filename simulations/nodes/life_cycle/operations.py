@@ -44,6 +44,8 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "dashboard_open": "it opens a real socket",
     "dashboard_close": "it closes a real socket",
     "dashboard_entries": "it traces and renders entries through the code of `lineage`",
+    "dashboard_graph": "it only adds states to the answers of `kg_query` and `kg_links`",
+    "dashboard_match": "it only adds states to the answer of `kg_match`",
     "dashboard_poll": "it returns no text",
     "dashboard_namespaces": "it has only counts",
     "dashboard_summary": "it has only counts",

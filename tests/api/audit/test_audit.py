@@ -64,6 +64,8 @@ def reads_of(served):
         "bundle": ({"ids": [id]}, id),
         "changes": ({"from_start": True}, id),
         "context": ({"prompt": "who has otitis?"}, id),
+        "dashboard_graph": ({"entity": "Quince"}, link),
+        "dashboard_match": ({"match": ["Quince has ?illness"]}, link),
         "dashboard_search": ({"text": "otitis"}, id),
         "dependents": ({"id": id}, served.child),
         "entity_get_by_alias": ({"alias": "AQ"}, served.entity["id"]),

@@ -21,7 +21,10 @@ async def reads_with_her_name(world, name, id):
             for operation in ("recall", "search", "dashboard_search")
         ),
         *((operation, {}) for operation in ("context", "kg_links", "metrics", "key_prefixes")),
-        *((operation, {}) for operation in ("dashboard_replication", "cut_off_list")),
+        *(
+            (operation, {})
+            for operation in ("dashboard_replication", "dashboard_scan", "cut_off_list")
+        ),
         ("audit_access", {"namespace": USERS}),
         ("list", {"prefix": "monday"}),
         ("subject_find", {"term": "weller"}),

@@ -47,25 +47,34 @@ LINKS = [
 ]
 
 
+def wait(federation, is_done, members, what):
+    """It asks seldom, because on a busy machine the questions would slow the nodes down."""
+    federation.wait(is_done, members, what, within_s=180, poll_s=0.1)
+
+
+def await_held(federation, id):
+    wait(federation, lambda each: each.held(id), federation.writers, "to replicate")
+
+
+def await_connected(federation):
+    def is_connected(member):
+        stream_count = sum(peer["stream"] for peer in member.call("peers")["peers"])
+        return stream_count == 2 and member.call("dashboard_summary")["freshness"]["is_fresh"]
+
+    wait(federation, is_connected, federation.writers, "to connect")
+
+
 def populate(federation):
     """Returns the id of a decision that has ancestors and descendants."""
     acme, bell, corp = federation.writers
-    federation.wait(
-        lambda each: (
-            sum(peer["stream"] for peer in each.call("peers")["peers"]) == 2
-            and each.call("status")["freshness"]["is_fresh"]
-        ),
-        federation.members,
-        "to connect",
-        60,
-    )
+    await_connected(federation)
     enable_governance(federation)
     for member in federation:
         member.call("agent_issue", name=AGENTS[member.org], capabilities=[GRANT])
 
     def write(member, operation, **arguments):
         id = member.call(operation, namespace=PLANT, agent=AGENTS[member.org], **arguments)["id"]
-        federation.wait(lambda each: each.held(id), federation.members, "to replicate", 60)
+        await_held(federation, id)
         return id
 
     def remember(member, text, *parents):
@@ -93,6 +102,7 @@ def populate(federation):
     acme.call("kg_invalidate", id=ids[2])
 
     fields = {"text": MARKUP, "title": MARKUP, "source": MARKUP, "tags": [MARKUP]}
+    fields |= {"key": MARKUP, "metadata": {"note": MARKUP}}
     acme.call("remember", namespace="acme/markup", **fields)
     acme.call("link", namespace="acme/markup", subject=MARKUP, relation=MARKUP, object='"] #&')
     hub = [{"subject": "hub", "relation": "has", "object": f"part {n}"} for n in range(201)]
@@ -108,7 +118,7 @@ def populate(federation):
         assert acme.call("policy_propose", source=source, approve=True)["state"] == "active"
     acme.call("policy_propose", source=REVIEWED, approve=True)
     with acme.connection() as client, pytest.raises(Refused, match="pending action"):
-        client.remember(MARKUP, namespace="acme/reviewed")
+        client.remember(MARKUP, namespace="acme/reviewed", ttl_s=2 * 86_400)
     acme.call("policy_propose", source=RECORDS, approve=True)
     record = acme.call("remember", text=MARKUP, namespace="acme/records")["id"]
     with acme.connection() as client, pytest.raises(Refused, match="pending action"):

@@ -1,14 +1,12 @@
 """The dashboard in headless Chromium, on a federation of three real nodes.
 
 The pages' clock stands still until a test advances it, so no result depends on the machine's load.
+All tests share one tab, because a new window costs more than most tests do.
 Set DASHBOARD_SCREENSHOTS to a folder to keep a picture of each view.
 """
 
-import os
 import re
-import shutil
 import time
-from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
@@ -16,28 +14,48 @@ from playwright.sync_api import expect, sync_playwright
 
 from hive import Refused
 from hive.node import clocks
+from hive.node.issuer.enrolment import join
 from hive.server.dashboard.tokens import COUNT_MAX as TOKEN_COUNT_MAX
 from hive.testbed.federation import Federation
 from hive.testbed.loopback import free_addresses
-from tests.server.dashboard.dashboard_data import GRANT, LINKS, MARKUP, PLANT, populate
+from hive.testbed.member import Member
+from tests.server.dashboard.browsing import (
+    CHROMIUM,
+    CYTOSCAPE,
+    ERASURE_DEADLINE_MS,
+    FLAGS,
+    PATIENCE_MS,
+    POLL_MS,
+    card,
+    everything_in,
+    expect_notice,
+    hold_requests,
+    item,
+    navigate,
+    open_tab,
+    override_arguments,
+    poll,
+    poll_until,
+    poll_until_true,
+    row,
+    screenshot,
+    settle,
+    visit,
+)
+from tests.server.dashboard.dashboard_data import (
+    GRANT,
+    LINKS,
+    MARKUP,
+    PLANT,
+    await_connected,
+    await_held,
+    populate,
+    wait,
+)
 from tests.server.dashboard.helpers import forwarded_port, reserved_port
 from tests.support.cli.shell import Laptop
 
-CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser")
-FLAGS = [
-    "--disable-gpu",
-    "--disable-quic",
-    "--no-first-run",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--disable-sync",
-    "--no-proxy-server",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-]
-CYTOSCAPE = "document.querySelector('.canvas')._cyreg.cy"
-PATIENCE_MS = 180_000
-POLL_MS = 3_000
-ERASURE_DEADLINE_MS = 10_000
+VIEWPORT = {"width": 1280, "height": 800}
 URL = "https://example.invalid/pumps/" + "a1b2c3d4" * 20
 HEBREW = "המשאבה Grundfos דולפת בבוקר"
 
@@ -62,34 +80,60 @@ def decision(federation):
 
 
 @pytest.fixture(scope="module")
-def browser():
+def problems():
+    """Script errors, CSP violations, dialogs and requests to other hosts."""
+    return []
+
+
+@pytest.fixture(scope="module")
+def shared_tab(problems):
+    def check_request(request):
+        if not request.url.startswith("http://127.0.0.1:"):
+            problems.append(request.url)
+
     expect.set_options(timeout=PATIENCE_MS)
     with sync_playwright() as playwright:
-        yield playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
-
-
-@pytest.fixture
-def tab(browser):
-    """Fails the test on a script error, a CSP violation, a dialog or a request to another host."""
-    problems, urls = [], []
-    with browser.new_context(viewport={"width": 1280, "height": 800}) as context:
+        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
+        context = browser.new_context(viewport=VIEWPORT)
         context.set_default_timeout(PATIENCE_MS)
         context.clock.install(time=clocks.now_ms() / 1_000 - 3_600)
         context.clock.pause_at(clocks.now_ms() / 1_000)
         context.on("weberror", lambda error: problems.append(str(error.error)))
         context.on("console", lambda message: problems.append(message.text))
         context.on("dialog", lambda dialog: (problems.append("dialog"), dialog.dismiss()))
-        context.on("request", lambda request: urls.append(request.url))
+        context.on("request", check_request)
         yield context.new_page()
+        browser.close()
+
+
+@pytest.fixture
+def tab(shared_tab, problems):
+    """Fails the test on any of the `problems`, and resets the tab for the next test."""
+    tab = shared_tab
+    problems.clear()
+    yield tab
+    for other in tab.context.pages[1:]:
+        other.close()
+    tab.unroute_all(behavior="ignoreErrors")
+    # The next test may open the same view, which needs a change of the address.
+    if tab.url.startswith("http"):
+        tab.evaluate("history.replaceState(null, '', '#/left')")
+    tab.set_viewport_size(VIEWPORT)
+    tab.emulate_media(color_scheme="light")
     assert [each for each in problems if not each.startswith("Failed to load resource")] == []
-    assert [url for url in urls if not url.startswith("http://127.0.0.1:")] == []
 
 
 @pytest.fixture
 def page(tab, federation, decision):
-    tab.goto(federation["acme-1"].call("dashboard_open")["launch_url"])
-    expect(tab.locator("#node")).to_contain_text("acme-1")
-    settle(tab)
+    """The tab with a valid token for acme-1. It may still show the last test's view."""
+    link = federation["acme-1"].call("dashboard_open")
+    if urlsplit(tab.url).netloc == urlsplit(link["url"]).netloc:
+        tab.evaluate(
+            "(token) => localStorage.setItem('hive-dashboard-token', token)", link["token"]
+        )
+    else:
+        navigate(tab, lambda: tab.goto(link["launch_url"]))
+        expect(tab.locator("#node")).to_contain_text("acme-1")
     return tab
 
 
@@ -100,99 +144,67 @@ def write(federation):
     def write(member, operation, **arguments):
         result = member.call(operation, **arguments)
         id = result["forgets"][0]["id"] if operation == "forget" else result["id"]
-        federation.wait(lambda each: each.held(id), federation.members, "to replicate", 60)
+        await_held(federation, id)
         return id
 
     return write
 
 
-def settle(page):
-    """Waits until the page has no request in flight."""
-    expect(page.locator("main[aria-busy=false]")).to_have_count(1)
-    expect(page.locator("[aria-busy=true]")).to_have_count(0)
+def run_pattern(page, *patterns, **groups):
+    page.get_by_label("Patterns").fill("\n".join(patterns))
+    for name, pattern in groups.items():
+        page.get_by_label(name).fill(pattern)
+    navigate(page, page.get_by_role("button", name="Run").click)
 
 
-def navigate(page, action):
-    """Runs an action that opens a view, and waits for that view."""
-    page.evaluate("document.querySelector('main').ariaBusy = 'true'")
-    action()
-    settle(page)
+def labels_of(page, kind):
+    """The sorted labels of the diagram's `nodes` or `edges`."""
+    return sorted(page.evaluate(f"{CYTOSCAPE}.{kind}().map((each) => each.data('label'))"))
 
 
-def visit(page, route):
-    navigate(page, lambda: page.goto(f"{page.url.partition('#')[0]}#/{route}"))
+def finding_codes(page):
+    return set(card(page, "Findings").locator("td:nth-child(2)").all_text_contents())
 
 
-def open_tab(page, url):
-    """Another tab of the same browser, on a link or on a route."""
-    other = page.context.new_page()
-    other.goto(url if url.startswith("http") else f"{page.url.partition('#')[0]}#/{url}")
-    settle(other)
-    return other
-
-
-def poll(page, within_ms=POLL_MS):
-    """Lets every tab make the polls that are due within a time, and waits for their answers."""
-    for _ in range(within_ms // POLL_MS):
-        for each in page.context.pages:
-            settle(each)
-        page.clock.fast_forward(POLL_MS)
-    for each in page.context.pages:
-        settle(each)
-
-
-def poll_until(page, locator, pattern):
-    """For a change that the node itself learns of only after a while."""
-    give_up_at = time.perf_counter() + PATIENCE_MS / 1_000
-    while not re.search(pattern, "".join(locator.all_text_contents())):
-        assert time.perf_counter() < give_up_at, page.locator("body").inner_text()
-        time.sleep(0.5)
-        poll(page)
-
-
-def hold_requests(page, operation):
-    """Holds back the calls of an operation from now on. The result waits for each in turn."""
-    held = []
-    page.route(f"**/api/{operation}", lambda route: held.append(route))
-
-    def next_request():
-        give_up_at = time.perf_counter() + PATIENCE_MS / 1_000
-        while not held:
-            assert time.perf_counter() < give_up_at, f"no call of {operation}"
-            page.wait_for_timeout(50)
-        return held.pop(0)
-
-    return iter(next_request, None)
-
-
-def everything_in(page):
-    """The document, its address and fields, the diagram's data and what the browser has stored."""
-    return page.content() + page.evaluate(
-        """JSON.stringify([
-          location.href, [...document.querySelectorAll('input')].map((each) => each.value),
-          document.querySelector('.canvas')?._cyreg.cy.elements().jsons(),
-          {...localStorage}, {...sessionStorage}, history.state,
-        ])"""
-    )
-
-
-def row(page, text):
-    return page.locator("tbody tr", has_text=text)
-
-
-def expect_notice(page, text):
-    """A busy node may add other notices."""
-    expect(page.locator(".notice", has_text=text)).to_have_count(1)
-
-
-def screenshot(page, name):
-    if folder := os.environ.get("DASHBOARD_SCREENSHOTS"):
-        page.clock.run_for(500)  # the canvas sharpens its labels over several frames
-        page.screenshot(path=Path(folder, f"{name}.png"))
+def test_an_empty_laptop_from_sign_in_to_shutdown(tab, tmp_path):
+    """It is the first test, so that the federation does not run idle beside it."""
+    laptop = Laptop(tmp_path / "home")
+    laptop.ask("init", "--listen", free_addresses(1)[0])
+    try:
+        url = laptop.ask("dashboard", "--port", str(reserved_port()))["url"]
+        tab.goto(url.partition("#")[0])
+        expect(tab.get_by_role("alert")).to_contain_text("token is missing")
+        tab.goto(url)
+        expect(tab.locator("main")).to_contain_text("No memories")
+        assert "token" not in tab.url
+        for name, text in {
+            "Graph": "No links",
+            "Lineage": "Enter an id",
+            "Namespaces": "stores nothing",
+            "Refusals": "0 refusals",
+            "Governance": "not enabled",
+            "Health": "stores nothing",
+            "Agents": "valid",
+            "Privacy": "No grants",
+            "Reads": "No reads",
+            "Peers": "No peers",
+        }.items():
+            tab.get_by_role("link", name=name).click()
+            expect(tab.locator("main")).to_contain_text(text)
+        laptop.ask("down")
+        poll(tab)
+        expect(tab.get_by_role("alert")).to_contain_text("dashboard was closed")
+        screenshot(tab, "stopped")
+        open_tab(tab, laptop.ask("dashboard")["url"]).close()
+        poll(tab)
+        expect(tab.locator("main")).to_contain_text("No peers")
+    finally:
+        laptop.ask("down")
 
 
 def test_search_shows_provenance_and_pages(page):
-    page.get_by_label("Question or keywords").fill("which seal hardens?")
+    visit(page, f"search?prefix={PLANT}")
+    page.get_by_label("Question, keywords or id").fill("which seal hardens?")
     page.keyboard.press("Enter")
     hit = page.locator("article").first
     expect(hit).to_contain_text("batch 2291")
@@ -242,7 +254,7 @@ def test_a_large_graph_is_marked_as_cut_short_and_bad_input_is_explained(page):
 def test_lineage_goes_both_ways_without_forgotten_text(page, decision):
     visit(page, f"lineage?id={decision[:12]}")
     expect(row(page, "2 steps before")).to_have_count(2)
-    expect(row(page, "Forty replacements")).to_contain_text("1 step after")
+    expect(item(page, "Forty replacements")).to_contain_text("1 step after")
     expect(row(page, "(forgotten)")).to_have_count(1)
     screenshot(page, "lineage")
     row(page, "(forgotten)").get_by_role("button").click()
@@ -285,7 +297,7 @@ def test_disputes_and_retractions_show_in_watch_search_and_lineage(page, federat
     expect(page.locator("main")).to_contain_text("2023-05-01")
 
     visit(page, f"lineage?id={decision}")
-    expect(row(page, "Valve nine holds")).to_contain_text("invalidated: faulty gauge")
+    expect(item(page, "Valve nine holds")).to_contain_text("invalidated: faulty gauge")
     screenshot(page, "retracted")
     visit(page, f"lineage?author={acme.call('get', id=finding)['author']}")
     expect(row(page, "Run the night shift")).to_contain_text("1 step after")
@@ -306,6 +318,7 @@ def test_markup_stays_text(page):
 
     visit(page, "search?prefix=acme/markup")
     check("article .text")
+    expect(page.locator("article .fields")).to_contain_text(f'Key {MARKUP}Metadata {{"note":"<img')
     page.locator("article").get_by_text("Lineage").click()
     check("aside")
     visit(page, "graph?prefix=acme/markup")
@@ -315,8 +328,19 @@ def test_markup_stays_text(page):
     check("aside")
     for namespace in ("commons/eu", "acme/reviewed"):  # a vote's comment, and a pending write
         visit(page, "governance")
-        row(page, namespace).get_by_role("link").click()
+        row(card(page, "Pending approvals"), namespace).get_by_role("link").click()
         check("main")
+
+    visit(page, "graph?mode=pattern&prefix=acme/markup")
+    run_pattern(page, f'?a "{MARKUP}" ?b')
+    check(".rows")
+    page.get_by_role("button", name=MARKUP).click()
+    check("aside")
+    run_pattern(page, f'"{MARKUP}" absent ?b')
+    check(".empty")
+    run_pattern(page, f"?a has {MARKUP}")
+    expect(page.get_by_role("alert")).to_contain_text("<img src=x")
+    expect(page.locator("#error img, #error script")).to_have_count(0)
 
 
 def test_namespaces_and_refusals(page):
@@ -333,7 +357,7 @@ def test_namespaces_and_refusals(page):
 
 def test_policies_approvals_and_voters(page):
     visit(page, "governance")
-    expect(row(page, "acme/healthcare")).to_contain_text("hipaa_compliant=true")
+    expect(row(card(page, "Policies"), "acme/healthcare")).to_contain_text("hipaa_compliant=true")
     expect(row(page, "commons/eu")).to_contain_text("2 of 3")
     expect(row(page, "corp-1")).to_contain_text(re.compile("voter|leader"))
     screenshot(page, "governance")
@@ -344,7 +368,7 @@ def test_policies_approvals_and_voters(page):
 
 def test_an_approver_sees_what_a_forget_would_erase_and_that_read_is_logged(page):
     visit(page, "governance")
-    row(page, "acme/records").get_by_role("link").click()
+    row(card(page, "Pending approvals"), "acme/records").get_by_role("link").click()
     expect(page.locator("section", has_text="would erase")).to_contain_text(MARKUP)
     expect(page.locator("main img, main script")).to_have_count(0)
     screenshot(page, "forget")
@@ -372,6 +396,8 @@ def test_agents_are_paged_and_filtered(page, federation):
     visit(page, "agents?name=sensor")
     page.get_by_text("Next page").click()
     expect(page.locator("tbody tr")).to_have_text([re.compile(f"sensor-100valid{PLANT}.*never")])
+    page.get_by_text("First page").click()
+    expect(page.locator("tbody tr").first).to_contain_text("sensor-000")
     page.get_by_label("Name starts with").fill("main")
     page.keyboard.press("Enter")
     expect(page.locator("tbody tr")).to_have_text([re.compile("maintenance.*UTC")])
@@ -384,7 +410,9 @@ def test_erasure_progress_and_privacy_budgets(page, federation):
     expect(row(page, "acme/records")).to_contain_text("bell")
     screenshot(page, "privacy")
     federation["acme-1"].call("compact")
+    federation["bell-1"].call("aggregate", namespace="acme/records", rho=0.025, timeout_s=80)
     poll(page)
+    expect(row(page, "acme/records").locator("progress")).to_have_js_property("position", 0.25)
     expect(page.locator("main")).to_contain_text("1 of 1 erased entries")
 
 
@@ -392,7 +420,7 @@ def test_subject_requests_show_in_both_directions_without_their_terms(page, fede
     acme, bell, corp = federation.writers
     for author, sender, term in ((bell, acme, "Anna Schmidt"), (acme, corp, "Omar Haddad")):
         id = author.call("remember", text=f"{term} called.", namespace="commons/calls")["id"]
-        federation.wait(lambda each, id=id: each.held(id), federation.members, "to replicate", 60)
+        await_held(federation, id)
         sender.call("subject_erase", term=term)
     visit(page, "privacy")
     poll_until(page, page.locator("main"), "received from corp")
@@ -404,7 +432,7 @@ def test_subject_requests_show_in_both_directions_without_their_terms(page, fede
     screenshot(page, "requests")
     assert not re.search("Anna|Omar", str(acme.call("dashboard_subject_requests")))
 
-    federation.wait(lambda each: each.call("subject_requests")["requests"], [bell], "a request", 60)
+    wait(federation, lambda each: each.call("subject_requests")["requests"], [bell], "a request")
     (request,) = bell.call("subject_requests")["requests"]
     bell.call("subject_erase", request=request["id"])
     poll_until(page, row(page, "sent to bell"), "erased")
@@ -447,7 +475,7 @@ def test_no_open_view_keeps_erased_text(page, federation, write):
     link(acme, "Zebedee")
     poll(page)
     row(graph, "Quillon").get_by_role("button").click()
-    row(tabs[-1], "Quillon").get_by_role("button").click()
+    item(tabs[-1], "Quillon").get_by_role("button").click()
     for each in (graph, tabs[-1]):
         expect(each.locator("aside")).to_contain_text("Quillon")
     assert showing("Quillon") == showing("Zebedee") == [*tabs, graph]
@@ -537,12 +565,11 @@ def test_a_slow_answer_does_not_extend_the_time_of_erased_text(page, federation,
 
 
 def test_a_late_answer_is_shown_once_the_node_has_confirmed_it(page):
-    queries = hold_requests(page, "kg_query")
+    queries = hold_requests(page, "dashboard_graph")
     page.goto(f"{page.url.partition('#')[0]}#/graph?entity=Pump 7")
-    held = next(queries), next(queries)
+    held = next(queries)
     page.clock.run_for(2 * ERASURE_DEADLINE_MS)
-    for query in held:
-        query.continue_()
+    held.continue_()
     expect(page.locator("main")).to_contain_text("Waiting for the node")
     page.clock.run_for(POLL_MS)
     expect(row(page, "Pump 7").first).to_be_visible()
@@ -595,7 +622,7 @@ def test_an_open_read_log_shows_a_new_read(page, federation):
     visit(page, "reads?prefix=acme/records")
     expect(row(page, "recall")).to_have_count(0)
     acme.call("recall", text="script alert", prefix="acme/records")
-    federation.wait(is_logged, [acme], "to log the read", 120)
+    wait(federation, is_logged, [acme], "to log the read")
     poll(page)
     expect(row(page, "recall")).to_have_count(1)
 
@@ -633,8 +660,11 @@ def test_an_open_action_follows_its_decision(page, federation):
     visit(page, f"governance?action={action}")
     expect(page.locator("main")).to_contain_text(re.compile("pending.*0 of 1.*Ingrid"))
     acme.call("policy_approve", id=action, agent="maintenance", wait_s=60)
-    federation.wait(
-        lambda each: each.call("policy_action", id=action)["state"] == "done", [acme], "done", 120
+    wait(
+        federation,
+        lambda each: each.call("policy_action", id=action)["state"] == "done",
+        [acme],
+        "done",
     )
     poll(page, 5_000)
     expect(page.locator("h2 .badge")).to_have_text("done")
@@ -701,7 +731,8 @@ def test_one_organisations_links_do_not_hide_anothers(page, federation, write):
 
 
 def test_every_view_shows_the_nodes_warnings(page, decision):
-    for view in ("search?", "search?q=seal&", "watch?q=seal&", "graph?", "namespaces?"):
+    graphs = "graph?", "graph?mode=pattern&match=?a+uses+?b&"
+    for view in ("search?", "search?q=seal&", "watch?q=seal&", *graphs, "namespaces?"):
         visit(page, f"{view}prefix=comons/plant")
         expect_notice(page, f"Did you mean the namespace {PLANT}?")
 
@@ -738,6 +769,10 @@ def test_watch_marks_cut_texts_and_lists_and_separates_ids(page, federation):
     poll(page)
     expect_notice(page, "newest 200 of 204 events")
     expect(page.locator("tbody tr")).to_have_count(200)
+    expect(page.locator(".notice", has_text="only the best 200")).to_have_count(0)
+
+    visit(page, "watch?q=turbine blade")  # this watch begins with 201 matches
+    expect_notice(page, "only the best 200 show a retraction")
 
 
 def test_back_and_reload_keep_the_place_without_storing_text(page, federation):
@@ -766,33 +801,33 @@ def test_back_and_reload_keep_the_place_without_storing_text(page, federation):
     visit(page, "search?prefix=acme/eu")
     page.get_by_text("Show older").click()
     expect(page.locator("article")).to_have_count(54)
-    card = page.locator("article", has=page.get_by_text("Order 3", exact=True))
-    card.get_by_text("Provenance").click()
-    top = card.bounding_box()["y"]
-    navigate(page, card.get_by_role("link", name="Lineage").click)
+    order = page.locator("article", has=page.get_by_text("Order 3", exact=True))
+    order.get_by_text("Provenance").click()
+    top = order.bounding_box()["y"]
+    navigate(page, order.get_by_role("link", name="Lineage").click)
     remember("A newer order")
     for action in (page.go_back, page.reload):
         navigate(page, action)
-        assert card.bounding_box()["y"] == pytest.approx(top, abs=2)
-        expect(card.get_by_text("Trust chain")).to_be_visible()
+        assert order.bounding_box()["y"] == pytest.approx(top, abs=2)
+        expect(order.get_by_text("Trust chain")).to_be_visible()
     assert "Order" not in stored()
 
     newer = [{"text": f"Newer order {number}"} for number in range(110)]
     acme.call("remember_many", items=newer, namespace="acme/eu")
     navigate(page, page.reload)
-    assert card.bounding_box()["y"] == pytest.approx(top, abs=2)
+    assert order.bounding_box()["y"] == pytest.approx(top, abs=2)
 
     visit(page, "health")
-    length = page.evaluate("history.length")
-    with page.expect_response("**/api/doctor"):
-        page.get_by_text("Check again").click()
+    entry = page.evaluate("navigation.currentEntry.key")
+    with page.expect_response("**/api/dashboard_scan"):
+        page.get_by_text("Scan again").click()
     settle(page)
-    assert page.evaluate("history.length") == length
+    assert page.evaluate("navigation.currentEntry.key") == entry
 
 
 def test_long_words_and_hebrew_fit_every_view_wide_and_narrow(page, federation):
     acme, own = federation["acme-1"], {"namespace": "acme/wide"}
-    watch = open_tab(page, "watch?q=Grundfos")
+    visit(page, "watch?q=Grundfos")
     id = acme.call("remember", text=HEBREW, **own)["id"]
     acme.call("remember", text=f"Grundfos {URL}", parents=[id], **own)
     for end in ("one", "two"):
@@ -812,7 +847,7 @@ def test_long_words_and_hebrew_fit_every_view_wide_and_narrow(page, federation):
         if has_hebrew:
             expect(tab.locator(".text", has_text=HEBREW).first).to_have_css("direction", "rtl")
 
-    check(watch, has_hebrew=True)
+    check(page, has_hebrew=True)
     for route in ("search?q=Grundfos", f"lineage?id={id}"):
         visit(page, route)
         check(page, has_hebrew=True)
@@ -825,6 +860,7 @@ def test_long_words_and_hebrew_fit_every_view_wide_and_narrow(page, federation):
         "agents?name=m",
         "privacy",
         "reads",
+        "graph?mode=pattern&match=Grundfos+manual+?page",
     ]:
         visit(page, view)
         check(page)
@@ -882,6 +918,282 @@ def test_graph_keeps_colours_follows_the_theme_and_reads_its_own_times(page):
         page.wait_for_timeout(50)
 
 
+def test_a_pattern_lists_its_rows_and_draws_the_selected_rows_proof(page, federation):
+    patterns = ["?pump installed_at ?site", "?pump uses ?seal", "?seal replaces|made_in+ ?origin"]
+    expected = federation["acme-1"].call("kg_match", match=patterns, prefix=PLANT)
+    visit(page, f"graph?prefix={PLANT}&entity=Nothing")
+    navigate(page, page.get_by_role("link", name="Match a pattern").click)
+    run_pattern(page, *patterns)
+    expect(page.locator(".rows th")).to_have_text(["Proof", *expected["columns"]])
+    cells = [cell for each in expected["rows"] for cell in each]
+    expect(page.locator(".rows td:not(:first-child)")).to_have_text(cells)
+    expect(page.locator(".rows h2")).to_contain_text(f"2 rows · digest {expected['digest'][:12]}")
+    assert labels_of(page, "edges") == ["installed_at", "made_in", "replaces", "uses"]
+    assert "Batch 2291\n?origin" in labels_of(page, "nodes")
+    row(page, "made_in").get_by_role("button").click()
+    expect(page.locator("aside")).to_contain_text("bell-1 in us-east")
+
+    page.get_by_role("button", name="Row 2").click()
+    expect(card(page, "Proof of row 2").locator("tbody tr")).to_have_count(3)
+    assert labels_of(page, "edges") == ["installed_at", "replaces", "uses"]
+    screenshot(page, "pattern")
+    visit(page, "lineage")
+    navigate(page, page.go_back)
+    expect(page.get_by_role("button", pressed=True)).to_have_text("Row 2")
+
+    run_pattern(page, "?pump installed_at ?site", Optional="?incident affected ?pump")
+    expect(page.locator(".rows td:last-child")).to_have_text(["Incident 52", "none"])
+    run_pattern(page, "?pump installed_at ?site", Without="?pump uses ?seal")
+    expect(page.locator(".rows td:nth-child(2)")).to_have_text(["Pump 7"])
+    run_pattern(page, '"Pump 7" instaled_at ?site', Optional="", Without="")
+    expect(page.locator(".empty")).to_contain_text(re.compile(r"No rows.*match\[0\].*no link"))
+
+
+def test_a_proof_names_its_aliases_and_loses_erased_text(page, federation):
+    acme, own = federation["acme-1"], {"namespace": "acme/barges"}
+    acme.call("entity_register", name="Heron", aliases=["Heron Ltd"], **own)
+    id = acme.call("link", subject="Ysolde", relation="works_at", object="Heron Ltd", **own)["id"]
+    acme.call("link", subject="Heron", relation="based_in", object="Ghent", **own)
+    visit(page, "graph?mode=pattern&prefix=acme/barges")
+    run_pattern(page, "?who works_at ?firm", "?firm based_in ?city")
+    page.get_by_role("button", name="Row 1").click()
+    expect(page.locator(".alias")).to_contain_text("“Heron Ltd” means “Heron”")
+    assert "Ysolde" in everything_in(page)
+    acme.call("forget", ids=[id])
+    poll(page, ERASURE_DEADLINE_MS)
+    expect(page.locator(".empty")).to_contain_text("No rows")
+    assert "Ysolde" not in everything_in(page)
+
+
+def test_lineage_and_watch_show_the_marks_and_fields_that_search_shows(page, federation, write):
+    acme, bell, _ = federation.writers
+    shared = {"namespace": "commons/kilns"}
+    visit(page, "watch?q=kiln glaze firing")
+    source = write(acme, "remember", text="The thermocouple reads true.", **shared)
+    fields = {"tags": ["batch-4"], "source": "logbook", "ttl_s": 86_400, "parents": [source]}
+    id = write(acme, "remember", text="The kiln glaze firing went well.", **fields, **shared)
+    link = write(
+        acme, "link", subject="kiln", relation="fires", object="glaze", parents=[source], **shared
+    )
+    write(bell, "confirm", id=id)
+    write(acme, "kg_invalidate", id=source, reason="It drifted")
+    poll(page)
+
+    entry = page.locator(
+        ":is(td > div, article) > .entry", has=page.locator(".text", has_text="went well")
+    )
+    expect(entry).to_contain_text(
+        re.compile("#batch-4Expires 2.*logbook.*rests on.*It drifted.*confirmed")
+    )
+    in_watch = entry.text_content()
+    screenshot(page, "watch-fields")
+    for route in ("search?prefix=commons/kilns", f"lineage?id={id}"):
+        visit(page, route)
+        assert entry.text_content() == in_watch
+    assert "rests on a flawed source" in "".join(labels_of(page, "nodes"))
+    screenshot(page, "lineage-fields")
+    visit(page, f"lineage?id={link}")
+    expect(row(page, "fires")).to_contain_text(re.compile("rests on.*It drifted"))
+
+
+def test_a_hebrew_fact_runs_from_right_to_left_with_arrows(page, federation):
+    parts = {"subject": "דני", "relation": "מנהל את", "object": "יוסי"}
+
+    def check(triple):
+        subject, object = (each.bounding_box()["x"] for each in triple.get_by_role("link").all())
+        assert subject > object
+        arrow = "(code) => getComputedStyle(code, '::after').content"
+        assert triple.locator("code").evaluate(arrow) == '"←"'
+
+    visit(page, f"watch?q={' '.join(parts.values())}")
+    federation["acme-1"].call("link", namespace="acme/staff", **parts)
+    poll(page)
+    check(page.locator(".triple"))
+    visit(page, "graph?prefix=acme/staff")
+    page.get_by_role("button", name=parts["relation"]).click()
+    expect(page.locator("aside .triple")).to_be_visible()
+    check(page.locator("aside .triple"))
+    screenshot(page, "hebrew")
+
+
+def test_watch_keeps_its_events_when_the_same_topic_is_entered_again(page, federation):
+    visit(page, "watch?q=sluice gate")
+    federation["acme-1"].call("remember", text="The sluice gate is open.", namespace="acme/weirs")
+    poll(page)
+    navigate(page, lambda: page.get_by_label("Topic").press("Enter"))
+    expect(item(page, "sluice gate is open")).to_have_count(1)
+
+
+def test_an_open_graph_is_laid_out_again_during_an_import(page, federation):
+    acme, own = federation["acme-1"], {"namespace": "acme/units"}
+    links = [
+        {"subject": f"Unit {number // 3}", "relation": "feeds", "object": f"Unit {number + 1}"}
+        for number in range(90)
+    ]
+    acme.call("link_many", links=links[:2], **own)
+    visit(page, "graph?prefix=acme/units")
+    acme.call("link_many", links=links[2:], **own)
+    poll(page)
+    boxes = page.evaluate(f"{CYTOSCAPE}.nodes().map((node) => node.boundingBox())")
+
+    def overlap(a, b):
+        return a["x1"] < b["x2"] and b["x1"] < a["x2"] and a["y1"] < b["y2"] and b["y1"] < a["y2"]
+
+    covered = [box for box in boxes if any(overlap(box, other) for other in boxes if other != box)]
+    assert len(boxes) == 91
+    assert len(covered) < len(boxes) / 3
+    screenshot(page, "import")
+
+
+def test_a_links_state_is_that_of_the_time_in_true_at(page, federation):
+    interval = {"valid_from": "2020-01-01", "valid_until": "2022-01-01"}
+    parts = {"subject": "Ida", "relation": "chairs", "object": "Board"}
+    federation["acme-1"].call("link", namespace="acme/chairs", **parts, **interval)
+    for mode in ("", "mode=pattern&match=?who+chairs+Board&"):
+        visit(page, f"graph?{mode}prefix=acme/chairs")
+        assert labels_of(page, "edges") == ["chairs\n(ended)"]
+        visit(page, f"graph?{mode}prefix=acme/chairs&valid_at=2021-06-01")
+        assert labels_of(page, "edges") == ["chairs"]
+        expect(row(page, "chairs").locator(".badge")).to_have_count(0)
+
+
+def test_the_slider_stops_at_a_dispute_and_no_stance_is_drawn_as_a_fact(page, federation, write):
+    acme, bell, _ = federation.writers
+    shared = {"namespace": "commons/dams"}
+    id = write(acme, "link", subject="Dam", relation="holds", object="Lake", **shared)
+    write(bell, "dispute", id=id, because="It was drained")
+    write(acme, "kg_invalidate", id=id)
+    visit(page, "graph?entity=Dam")
+    page.get_by_role("slider").fill("2")  # before the link, the link, the dispute
+    expect(row(page, "holds")).to_contain_text("It was drained")
+    assert labels_of(page, "edges") == ["holds\n(disputed)"]
+
+    other = write(acme, "link", subject="Dam", relation="feeds", object="Mill", **shared)
+    write(bell, "confirm", id=other)
+    visit(page, "graph?prefix=commons/dams")
+    assert labels_of(page, "nodes") == ["Dam", "Mill"]
+    expect(row(page, "feeds")).to_contain_text("confirmed")
+    stances = card(page, "Disputes and confirmations").locator("tbody tr")
+    expect(stances).to_have_text([re.compile("^dispute.*It was drained"), re.compile("^confirm")])
+    visit(page, f"graph?entity={other}")  # it has no edge at all
+    expect(stances).to_have_count(1)
+
+
+def test_a_pending_write_shows_dates_and_no_encoded_field(page):
+    visit(page, "governance")
+    row(card(page, "Pending approvals"), "acme/reviewed").get_by_role("link").click()
+    content = card(page, "Proposed change")
+    expect(content).to_contain_text(re.compile(r"Expires \d{4}-\d\d-\d\d .* UTC"))
+    expect(content).not_to_contain_text(re.compile("_ms|confidence", re.IGNORECASE))
+
+
+def test_a_withdrawn_action_has_a_link(page, federation):
+    acme = federation["acme-1"]
+    id = acme.call("policy_propose", source='namespace = "commons/draft/*"\n')["id"]
+    acme.call("policy_withdraw", id=id)
+    visit(page, "governance")
+    row(card(page, "Closed actions"), "commons/draft").get_by_role("link").click()
+    expect(page.locator("h2 .badge")).to_have_text("withdrawn")
+
+
+def test_search_shows_a_memorys_own_date_key_and_metadata_and_finds_its_id(page, federation):
+    fields = {"created_at_ms": "2023-04-05", "key": "invoice-17", "metadata": {"total": 40}}
+    id = federation["acme-1"].call(
+        "remember", text="Rope was bought.", namespace="acme/old", **fields
+    )["id"]
+    for query in ("rope&prefix=acme/old", id, id[:12]):
+        visit(page, f"search?q={query}")
+        hit = page.locator("article").first
+        expect(hit.locator(".entry")).to_contain_text('bought.Key invoice-17Metadata {"total":40}')
+        expect(hit.locator(".byline")).to_contain_text("2023-04-05")
+    expect(page.locator(".empty")).to_have_count(0)
+
+
+def test_an_agent_shows_its_region_and_once_revoked_has_no_expiring_token(page, federation):
+    acme = federation["acme-1"]
+    grant = {"prefix": PLANT, "actions": ["recall"], "regions": ["eu-west"]}
+    acme.call("agent_issue", name="visitor", capabilities=[grant])
+    acme.call("token_create", agent="visitor", expires_in_s=86_400)
+    visit(page, "agents?name=visitor")
+    expect(row(page, "visitor")).to_contain_text("recall from eu-west")
+    visit(page, "health")
+    token = row(card(page, "Coming expiries"), "visitor")
+    expect(token).to_have_count(1)
+    acme.call("revoke", name="visitor", reason="retired")
+    poll(page)
+    expect(token).to_have_count(0)
+
+
+def test_health_shows_the_doctors_advice_and_the_time_of_its_scan(page, federation):
+    acme = federation["acme-1"]
+    acme.call("remember", text="Drinks tea", namespace="acme/accounts", scope_id="odile")
+    visit(page, "health")
+    advice = [each.replace("`", "") for each in acme.call("doctor")["advice"]]
+    assert "odile" in str(advice)
+    expect(page.locator(".advice")).to_have_text(advice)
+    expect(page.locator(".scan")).to_contain_text(re.compile("scanned at .* UTC"))
+
+    scans = hold_requests(page, "dashboard_scan")
+    page.get_by_text("Scan again").click()
+    scan = next(scans)
+    expect(page.locator("main > [aria-busy=false] .scan")).to_contain_text("Scanning")
+    with page.expect_response("**/api/dashboard_findings"):  # a long scan delays no poll
+        page.clock.fast_forward(POLL_MS)
+    scan.continue_()
+    settle(page)
+
+    page.unroute_all()
+    acme.call("subject_erase", term="odile")
+    poll(page)
+    expect(card(page, "Advice")).to_contain_text("hive backup")
+    assert "odile" not in everything_in(page)
+
+
+def test_reads_lists_all_ids_on_request_and_pages_both_ways(page, federation):
+    acme, prefix = federation["acme-1"], "acme/records/lockers"
+    visit(page, f"reads?prefix={prefix}")
+    expect(page.locator(".empty")).to_have_text("No reads are recorded.")
+    expect(page.locator(".notice", has_text="no read log")).to_have_count(0)
+
+    items = [{"text": f"Locker {number}"} for number in range(8)]
+    ids = acme.call("remember_many", items=items, namespace=prefix)["ids"]
+    acme.call("show", id=ids[0])
+    acme.call("list", prefix=prefix)
+    wait(
+        federation,
+        lambda each: len(each.call("audit_log", prefix=prefix)["reads"]) == 2,
+        [acme],
+        "to log",
+    )
+    override_arguments(page, "audit_log", count=1)
+    poll(page)
+    page.get_by_role("button", name="3 more").click()
+    expect(page.locator("tbody a")).to_have_count(8)
+    for label, operation in (("Older", "show"), ("Newest", "list")):
+        navigate(page, page.get_by_role("link", name=label).click)
+        expect(page.locator("td:nth-child(4)")).to_have_text([operation])
+
+
+def test_close_with_a_mistyped_home_fails_and_a_new_link_keeps_the_place(
+    page, federation, tmp_path
+):
+    acme = federation["acme-1"]
+    visit(page, "watch?q=anchor chain")
+    acme.call("remember", text="The anchor chain is rusty.", namespace="acme/ships")
+    mistake = Laptop(tmp_path / "acne-1").type("dashboard", "--close")
+    assert mistake.exit_code != 0
+    assert "is not a hive home" in mistake.stderr
+    poll(page)
+    expect(item(page, "anchor chain")).to_have_count(1)
+
+    assert Laptop(acme.home).ask("dashboard", "--close") == {"closed": True}
+    poll(page)
+    expect(page.get_by_role("alert")).to_contain_text("continues where it was")
+    navigate(page, lambda: page.goto(acme.call("dashboard_open")["url"]))
+    expect(item(page, "anchor chain")).to_have_count(1)
+    assert "token" not in page.url
+
+
 def test_an_error_quotes_the_input_as_text(page):
     for route in (f"lineage?id={MARKUP[:20]}", f"graph?as_of={MARKUP[:20]}"):
         visit(page, route)
@@ -933,8 +1245,7 @@ def test_a_closed_dashboard_says_so_and_its_old_link_signs_out_no_tab(page, fede
 def test_a_link_that_ends_first_signs_out_no_tab_with_a_valid_one(tab, federation, decision):
     acme = federation["acme-1"]
     older, newer = (acme.call("dashboard_open")["url"] for _ in range(2))
-    tab.goto(newer)
-    settle(tab)
+    navigate(tab, lambda: tab.goto(newer))
     open_tab(tab, older).close()
     for _ in range(TOKEN_COUNT_MAX - 1):  # this revokes the older token, without a wait
         acme.call("dashboard_open")
@@ -943,33 +1254,105 @@ def test_a_link_that_ends_first_signs_out_no_tab_with_a_valid_one(tab, federatio
     expect(row(tab, "bell-1")).to_have_count(1)
 
 
-def test_a_stopped_node_is_shown_as_stopped(page, federation):
-    corp = federation["corp-1"]
+def test_health_peers_and_watch_follow_lost_partners_a_restart_and_their_return(page, federation):
+    """One scenario, because each start of a node costs as much as several tests."""
+    acme, bell, corp = federation.writers
+    own = {"namespace": "acme/engines"}
+
+    def at_risk():
+        text = (
+            page.locator(".stats .card", has_text="Writes at risk").locator("strong").inner_text()
+        )
+        return int(text.replace(",", ""))
+
+    def state(name):
+        return row(peers, name).locator(".badge").first
+
+    def codes_of(operation):
+        return {finding["code"] for finding in acme.call(operation)["findings"]}
+
+    def await_finding(code):
+        wait(federation, lambda _: code in codes_of("dashboard_findings"), [acme], code)
+
     visit(page, "health")
-    poll_until(page, row(page, PLANT), "3 of 3")
-    corp.terminate()
-    corp.stop(PATIENCE_MS / 1_000)
+    peers, watch = open_tab(page, "peers"), open_tab(page, "watch?q=flywheel bearing")
+    poll_until(page, row(card(page, "Replication lag"), PLANT), "3 of 3")
+    poll_until(page, card(peers, "ap-south"), "corp-1.*connected")
     try:
+        corp.terminate()
+        bell.kill()
+        corp.stop(PATIENCE_MS / 1_000)
+        await_finding("alone")
+        poll(page)
+        assert {"alone", "nodes_absent"} <= finding_codes(page)
+        poll_until_true(page, lambda: finding_codes(page) == codes_of("doctor"))
+        expect(row(card(page, "Replication lag"), PLANT)).to_contain_text("1 of 3")
+        expect(state("bell-1")).to_have_text("dead")
         # On a busy machine, the announcement of a shutdown can be lost.
-        poll_until(page, page.locator("main"), "corp-1 is (stopped|dead)")
-        expect(row(page, PLANT)).to_contain_text("2 of 3")
-        expect(page.locator(".stats")).not_to_contain_text("healthy")
-        visit(page, "peers")
-        expect(row(page, "corp-1").locator(".badge.bad")).to_have_text(re.compile("stopped|dead"))
+        expect(state("corp-1")).to_have_text(re.compile("left|dead"))
+        screenshot(page, "alone")
+
+        before = at_risk()
+        texts = "The flywheel bearing is worn.", "Lunch is at noon."
+        ids = [acme.call("remember", text=text, **own)["id"] for text in texts]
+        poll(page)
+        assert at_risk() >= before + 2
+
+        for id in ids:
+            acme.call("forget", ids=[id])
+        scanned = page.locator(".scan .muted").inner_text()
+        acme.terminate()
+        acme.stop(PATIENCE_MS / 1_000)
+        poll(page)
+        federation.start([acme])
+        navigate(peers, lambda: peers.goto(acme.call("dashboard_open")["url"]))
+        poll(page)
+        for name in ("bell-1", "corp-1"):
+            expect(state(name)).to_have_text("absent")
+        expect(page.locator(".scan .muted")).not_to_have_text(scanned)
+        expect(watch.locator("td:first-child .badge")).to_have_text(["retraction", "memory"])
+        expect_notice(watch, "Not listed: 1 forget")
+        screenshot(peers, "absent")
+        watch.close()
+        await_finding("nodes_absent")
+        poll(page)
+        assert "nodes_absent" in finding_codes(page)
     finally:
-        federation.start([corp])
+        federation.start([member for member in federation if not member.pid])
+        await_connected(federation)
+    outages = {"alone", "nodes_absent", "catching_up"}
+    poll_until_true(page, lambda: not outages & finding_codes(page))
+    poll_until(page, state("bell-1"), "alive")
 
 
-def test_peers_are_grouped_by_region_and_follow_a_crash(page, federation):
-    visit(page, "peers")
-    region, corp = page.locator("section", has_text="ap-south"), federation["corp-1"]
-    poll_until(page, region, "corp-1.*connected")
-    corp.kill()
-    try:
-        poll_until(page, region, "suspect|dead")
-        screenshot(page, "peers")
-    finally:
-        federation.start([corp])
+def test_another_nodes_agents_do_not_push_this_nodes_off_the_page(page, federation):
+    """It adds a node for good, so it follows the tests that count the holders."""
+    acme = federation["acme-1"]
+    second = Member("acme", "acme-2", acme.region, federation.folder / "acme-2")
+    rights = [{"prefix": "acme/desk", "actions": ["issue_agent", "recall"]}]
+    invite = acme.call("invite", name=second.name, region=second.region, capabilities=rights)
+    join(second.home, invite["invite"], listen=free_addresses(1)[0])
+    federation.members.append(second)
+    federation.start([second])
+    grant = {"prefix": "acme/desk", "actions": ["recall"]}
+    items = [{"name": f"aide-{number}", "capabilities": [grant]} for number in range(3)]
+    second.call("agent_issue_many", items=items)
+    wait(
+        federation,
+        lambda each: each.call("agents", prefix="aide-2")["other_agents"],
+        [acme],
+        "to list",
+    )
+
+    override_arguments(page, "agents", limit=2)
+    visit(page, "agents")
+    own, others = card(page, "Agents of this node"), card(page, "Agents of other nodes")
+    expect(row(own, "maintenance")).to_have_count(1)
+    expect(row(others, "aide-0")).to_contain_text("acme-2")
+    navigate(page, others.get_by_text("Next page").click)
+    expect(row(others, "aide-2")).to_have_count(1)
+    expect(row(own, "maintenance")).to_have_count(1)
+    second.terminate()
 
 
 def test_a_narrow_dark_screen_does_not_scroll_sideways(page):
@@ -979,38 +1362,3 @@ def test_a_narrow_dark_screen_does_not_scroll_sideways(page):
     expect(page.locator("output")).to_contain_text("digest")
     assert page.evaluate("document.documentElement.scrollWidth") == 400
     screenshot(page, "narrow")
-
-
-def test_an_empty_laptop_from_sign_in_to_shutdown(tab, tmp_path):
-    laptop = Laptop(tmp_path / "home")
-    laptop.ask("init", "--listen", free_addresses(1)[0])
-    try:
-        url = laptop.ask("dashboard", "--port", str(reserved_port()))["url"]
-        tab.goto(url.partition("#")[0])
-        expect(tab.get_by_role("alert")).to_contain_text("token is missing")
-        tab.goto(url)
-        expect(tab.locator("main")).to_contain_text("No memories")
-        assert "token" not in tab.url
-        for name, text in {
-            "Graph": "No links",
-            "Lineage": "Enter an id",
-            "Namespaces": "stores nothing",
-            "Refusals": "0 refusals",
-            "Governance": "not enabled",
-            "Health": "stores nothing",
-            "Agents": "valid",
-            "Privacy": "No grants",
-            "Reads": "No reads",
-            "Peers": "No peers",
-        }.items():
-            tab.get_by_role("link", name=name).click()
-            expect(tab.locator("main")).to_contain_text(text)
-        laptop.ask("down")
-        poll(tab)
-        expect(tab.get_by_role("alert")).to_contain_text("dashboard was closed")
-        screenshot(tab, "stopped")
-        open_tab(tab, laptop.ask("dashboard")["url"]).close()
-        poll(tab)
-        expect(tab.locator("main")).to_contain_text("No peers")
-    finally:
-        laptop.ask("down")

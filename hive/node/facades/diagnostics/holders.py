@@ -13,7 +13,7 @@ IDS_SHOWN: Final = 32
 
 
 def findings(peer: Peer) -> list[Finding]:
-    """The warnings that apply."""
+    """The warnings that need a scan of the store."""
     found = []
     if foreign := foreign_data(peer.core):
         names = ", ".join(list(foreign)[:NAMESPACES_SHOWN])
@@ -26,7 +26,6 @@ def findings(peer: Peer) -> list[Finding]:
                 f"{sum(foreign.values())} entries in {names}{more}",
             )
         )
-    found += fork_findings(peer)
     if disputed := peer.erasure_notices.disputed():
         more = " and more" if len(disputed) > IDS_SHOWN else ""
         found.append(
@@ -41,7 +40,7 @@ def findings(peer: Peer) -> list[Finding]:
 
 
 def fork_findings(peer: Peer) -> list[Finding]:
-    """The part of `findings` that does not read the store."""
+    """Reports a fork of the governance log. It does not read the store."""
     found = []
     if index := peer.governance.log.sync.forks.other.index:
         found.append(

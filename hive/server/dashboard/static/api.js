@@ -46,11 +46,8 @@ export async function call(name, args = {}, signal) {
   }
 }
 
-/** Takes a token or a single-use code out of the address bar, and keeps it if it is valid. */
-export async function signIn() {
-  const [, kind, secret] = location.hash.match(/^#(token|code)=(.*)/) ?? [];
-  if (!kind) return;
-  history.replaceState(null, "", "#/search");
+/** Keeps a link's token or single-use code if it is valid. */
+export async function signIn(kind, secret) {
   const token = kind === "token" ? secret : (await post("session", secret, {})).token;
   await post("api/dashboard_poll", token, {});
   storeTokens([token, ...tokensBesides(token)]);

@@ -74,8 +74,9 @@ function sourcesOf({ id, state, invalidated_by: invalidation }) {
   return ids.filter((each) => typeof each === "string" && /^[0-9a-f]{64}$/.test(each));
 }
 
-/** A suggested or canonical name comes without the id that would show its expiry. */
+/** A suggested or canonical name, or a suggested relation, comes without the id that would show its expiry. */
 function hasNameWithoutSource(item) {
   const { subject, object, subject_entity = subject, object_entity = object } = item;
-  return item.suggestions?.length > 0 || subject_entity !== subject || object_entity !== object;
+  const hasLeads = item.suggestions?.length > 0 || item.other_relations?.length > 0;
+  return hasLeads || subject_entity !== subject || object_entity !== object;
 }

@@ -1,6 +1,6 @@
 // What the graph and lineage views share: a Cytoscape canvas, a legend and a side panel.
 
-import { el, isolated, muted, present } from "./dom.js";
+import { el, isRightToLeft, muted, present } from "./dom.js";
 import { entry } from "./entry.js";
 import { patch } from "./patch.js";
 import { provenance } from "./provenance.js";
@@ -10,6 +10,8 @@ const UNKNOWN_COLOUR = "#868e99";
 const FIT_ZOOM_MAX = 1.2;
 /** Labels are hard to read below this zoom, so a larger diagram opens on a part of itself. */
 const READABLE_ZOOM = 0.8;
+/** Up to this many nodes are put at the rim. More get a new layout, which moves all nodes. */
+const UNPLACED_COUNT_MAX = 4;
 const FONT_SIZE_PX = 13;
 const LINE_LENGTH_MAX = 25;
 
@@ -27,8 +29,7 @@ export function wrapped(text, width, lineCount, { keepsEnd = false } = {}) {
     lines = [...lines.slice(0, lineCount - 1), last];
   }
   // A canvas draws each line from left to right, unless the line says otherwise.
-  const isRightToLeft = isolated(flat).matches(":dir(rtl)");
-  return lines.map((each) => (isRightToLeft ? `\u2067${each}\u2069` : each)).join("\n");
+  return (isRightToLeft(flat) ? lines.map((each) => `\u2067${each}\u2069`) : lines).join("\n");
 }
 
 /** `wrapped`, with as many characters in a line as fit a box. Chinese ones are twice as wide. */
@@ -56,6 +57,10 @@ export class Diagram {
   #hint = el("span.hint", { hidden: true }, muted("Drag to see more"));
   #panel = el("aside.card");
   #positions = new Map();
+  /** The `scene` and the ids of the nodes that the last layout has seen. */
+  #laidOut;
+  /** What is on the canvas, as JSON. */
+  #painted;
   #shouldReveal = false;
   #page;
   #styles;
@@ -81,12 +86,12 @@ export class Diagram {
   /**
    * The element that the view must return. It is painted once it is on the page.
    *
-   * Nodes without a position get one from `layout(cy)`, which runs once, over `everElements`. A tap
-   * on an element selects its `selects`.
+   * Nodes without a position get one from `layout(cy)`, which runs over `everElements`. It runs again
+   * for another `scene`, or once several nodes are new. A tap on an element selects its `selects`.
    */
-  async showing({ elements, everElements = elements, layout, selectedId, panel }) {
+  async showing({ elements, everElements = elements, layout, scene, selectedId, panel }) {
     this.#cytoscape ??= (await import("./vendor/cytoscape.js")).default;
-    this.#drawing = { elements, everElements, layout, selectedId, panel };
+    this.#drawing = { elements, everElements, layout, scene, selectedId, panel };
     return this.#root;
   }
 
@@ -121,6 +126,10 @@ export class Diagram {
 
   #paint() {
     const { elements, everElements, selectedId, panel } = this.#drawing;
+    if (this.#cy && this.#needsLayout()) {
+      this.#destroy();
+      this.#page.place.state.viewport = undefined;
+    }
     if (!this.#cy) this.#create();
     this.#replace(elements, everElements);
     this.#cy.elements().unselect().getElementById(selectedId ?? "").select();
@@ -131,8 +140,14 @@ export class Diagram {
     this.#shouldReveal = false;
   }
 
+  #needsLayout() {
+    const { everElements, layout, scene } = this.#drawing;
+    const unplaced = everElements.filter(({ data }) => !data.source && !this.#laidOut.ids.has(data.id));
+    return layout && (scene !== this.#laidOut.scene || unplaced.length > UNPLACED_COUNT_MAX);
+  }
+
   #create() {
-    const { everElements, layout } = this.#drawing;
+    const { everElements, layout, scene } = this.#drawing;
     const { state } = this.#page.place;
     const cy = (this.#cy = this.#cytoscape({
       container: this.#canvas,
@@ -143,6 +158,7 @@ export class Diagram {
       maxZoom: 4,
     }));
     layout?.(cy);
+    this.#laidOut = { scene, ids: new Set(cy.nodes().map((node) => node.id())) };
     this.#replace(everElements, everElements); // styles can depend on the positions
     if (state.viewport) cy.viewport(state.viewport);
     else this.#open();
@@ -156,6 +172,10 @@ export class Diagram {
     for (const node of cy.nodes()) this.#positions.set(node.id(), { ...node.position() });
     const known = new Set(everElements.map(({ data }) => data.id));
     for (const id of this.#positions.keys()) if (!known.has(id)) this.#positions.delete(id);
+    for (const id of this.#laidOut.ids) if (!known.has(id)) this.#laidOut.ids.delete(id);
+    const json = JSON.stringify(elements);
+    if (json === this.#painted) return;
+    this.#painted = json;
     const placed = ({ data, position }) =>
       data.source ? { data } : { data, position: position ?? this.#position(data.id) };
     cy.batch(() => {
@@ -176,10 +196,15 @@ export class Diagram {
   }
 
   #clear() {
-    this.#cy?.destroy();
-    this.#cy = this.#drawing = undefined;
-    this.#positions.clear();
+    this.#destroy();
+    this.#drawing = undefined;
     this.#panel.replaceChildren();
+  }
+
+  #destroy() {
+    this.#cy?.destroy();
+    this.#cy = this.#laidOut = this.#painted = undefined;
+    this.#positions.clear();
   }
 
   #open() {

@@ -39,6 +39,7 @@ export const empty = (...text) => el("p.empty", text);
 /** Users' text within a line. It has its own direction, so it cannot reorder what is around it. */
 export const isolated = (...text) => el("bdi", { dir: "auto" }, text);
 export const quoted = (text) => ["“", isolated(text), "”"];
+export const isRightToLeft = (text) => isolated(text).matches(":dir(rtl)");
 export const card = (title, ...body) => el("section.card", el("h2", title), body);
 export const number = (value) => value.toLocaleString("en");
 export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
@@ -82,12 +83,24 @@ export function facts(values) {
   return el("dl", given.map(([name, value]) => [el("dt", name), el("dd", value)]));
 }
 
+/** Links to the first and the next page of a list whose cursor is the parameter `name`. */
+export function pager({ view, params }, name, next, [firstLabel, nextLabel]) {
+  const links = [
+    params[name] && link(firstLabel, view, { ...params, [name]: "" }),
+    next && link(nextLabel, view, { ...params, [name]: next }),
+  ];
+  return links.some(Boolean) && el("div.row.pager", links);
+}
+
 export function stats(values) {
   const stat = ([name, value]) => el("div.card", muted(name), el("strong", value));
   return el("div.stats", Object.entries(values).map(stat));
 }
 
-/** A form that puts its fields, given as `[name, label, input properties]`, in the address. */
+/**
+ * A form that puts its fields, given as `[name, label, input properties]`, in the address.
+ * A field with `rows` has several lines.
+ */
 export function filters(page, action, fields, kept = page.params) {
   function onsubmit(event) {
     event.preventDefault();
@@ -96,7 +109,8 @@ export function filters(page, action, fields, kept = page.params) {
   }
   function field([name, label, properties]) {
     const value = page.params[name] ?? "";
-    return el("label", label, el("input", { name, value, dir: "auto", ...properties }));
+    const tag = properties?.rows ? "textarea" : "input";
+    return el("label", label, el(tag, { name, value, dir: "auto", ...properties }));
   }
   const button = el("button.primary", action);
   return el("form", { onsubmit, autocomplete: "off" }, fields.map(field), button);

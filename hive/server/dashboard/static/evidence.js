@@ -19,23 +19,16 @@ const because = (reason, isCut) => reason && [": ", isolated(reason, isCut && "â
 const mark = (label, tone, ...rest) => el("li", badge(label, tone), " ", rest);
 const date = (value) => time(value).replace(" 00:00:00 UTC", "");
 
-/** When a link holds, or "" if it always does. */
-export function period({ valid_from: from, valid_until: until }) {
+/** When a link or memory holds, or "" if it always does. */
+export function period(item) {
+  const { valid_from: from = item.valid_from_ms, valid_until: until = item.valid_until_ms } = item;
   return [from && `from ${date(from)}`, until && `until ${date(until)}`].filter(Boolean).join(" ");
 }
 
-/** Every state to show, worst first. A graph query gives a link's times instead of a state. */
-export function statesOf(item) {
-  const { state, states = [state], valid_from: from, valid_until: until } = item;
-  const found = [
-    ...states,
-    !state && item.invalidated_by && "invalidated",
-    !state && !item.invalidated_by && until && new Date(until) <= Date.now() && "ended",
-    new Date(from) > Date.now() && "upcoming",
-    item.disputed_by?.length > 0 && "disputed",
-  ];
-  const isEarlier = item.disputed_by?.length > 0 && item.disputed_by.every((each) => each.earlier_version);
-  return [...new Set(found)]
+/** The states that the node gives an item, worst first. */
+export function statesOf({ state, states = [], disputed_by: disputes = [] }) {
+  const isEarlier = disputes.length > 0 && disputes.every((each) => each.earlier_version);
+  return [...new Set([...states, state, disputes.length > 0 && "disputed"])]
     .filter((each) => each && !["live", "current"].includes(each))
     .map((each) => (each === "disputed" && isEarlier ? EARLIER_DISPUTED : each));
 }
@@ -59,14 +52,13 @@ function copies({ also_stated_by: others, copy_count: count, corroboration, last
 export function marks(item) {
   const { rests_on = [], cited_by = [], disputed_by = [], confirmed_by = [] } = item;
   const state = (name) => {
-    const given = name === item.state && (item.state_reason ?? item.reason);
-    // A link has its start beside its words.
-    const start = name === "upcoming" && !item.relation && `true from ${date(item.valid_from)}`;
-    const reason = given || start;
+    // `state_reason` is that of a memory's `state`, and `reason` that of the worst of `states`.
+    const reason = (name === item.state && item.state_reason) || (name === item.states?.[0] && item.reason);
     const tone = MILD_STATES.includes(name) ? "warn" : "bad";
     const rest = name === "superseded" ? reason && ` ${reason}` : because(reason);
     return el("li", badge(name.replace("_", " "), tone), rest);
   };
+  const isMarked = (name) => !UNMARKED_STATES.includes(name) && !(name === "revoked" && item.author_revoked);
   const source = ({ id, state, reason }) => {
     const flaw = FLAWS[state] ?? `which was ${state}`;
     return mark("rests on", "bad", idLink(id), `, ${flaw}`, because(reason));
@@ -78,7 +70,7 @@ export function marks(item) {
   };
   return el(
     "ul.marks",
-    statesOf(item).filter((name) => !UNMARKED_STATES.includes(name)).map(state),
+    statesOf(item).filter(isMarked).map(state),
     item.author_revoked && mark("key revoked", "bad", isolated(item.author_revoked)),
     rests_on.map(source),
     disputed_by.map((each) => stance(each, "disputed", "bad")),

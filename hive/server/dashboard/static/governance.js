@@ -6,9 +6,10 @@ import {
 } from "./dom.js";
 import { entry, readEntries } from "./entry.js";
 import { idLink } from "./evidence.js";
-import { notice } from "./notices.js";
+import { cutNotice, notice } from "./notices.js";
 
 const OPEN_STATES = ["pending", "approved", "prepared"];
+const CLOSED_COUNT_MAX = 100;
 
 export function governance(page) {
   const id = page.params.action;
@@ -18,9 +19,9 @@ export function governance(page) {
     return page.liveStored(() => review(page, id), changeOf(listed));
   }
   return page.live(async () => {
-    const names = ["governance_status", "policy_pending", "policy_show", "dashboard_summary"];
+    const names = ["governance_status", "policy_pending", "policy_history", "policy_show", "dashboard_summary"];
     const answers = await Promise.all(names.map((name) => page.call(name)));
-    const [log, { actions }, { policies }, { policy }] = answers;
+    const [log, { actions }, history, { policies }, { policy }] = answers;
     if (!log.enabled) {
       const text = "The governance log is not enabled, so there are no policies or voters. See ";
       return empty(text, code("hive governance enable --help"));
@@ -37,6 +38,7 @@ export function governance(page) {
       card("Pending approvals", actions.length ? actionTable(actions) : muted("None.")),
       card("Policies", policies.length ? policyTable(policies) : muted("None.")),
       card("Voters", voterTable(log.voters)),
+      closedActions(history.actions.filter(({ id }) => !actions.some((open) => open.id === id))),
     ];
   });
 }
@@ -60,15 +62,23 @@ function approvals({ needs, waiting_for: nodes }) {
   return [needs.map(quorum), nodes.length > 0 && muted(`Waiting for ${nodes.join(", ")}`)];
 }
 
+const actionCells = (action) => [
+  link(code(shortId(action.id)), "governance", { action: action.id }),
+  action.kind,
+  action.namespace,
+  stateBadge(action.state),
+];
+
+function closedActions(actions) {
+  const newest = actions.toSorted((a, b) => b.changed_at_ms - a.changed_at_ms).slice(0, CLOSED_COUNT_MAX);
+  const row = (action) => [...actionCells(action), action.proposer, time(action.changed_at_ms)];
+  const headings = ["Action", "Kind", "Namespace", "State", "Proposer", "Last change"];
+  const cut = actions.length > newest.length && cutNotice(`newest ${newest.length} actions`, "See `hive policy history`.");
+  return actions.length > 0 && card("Closed actions", table(headings, newest.map(row)), cut);
+}
+
 function actionTable(actions) {
-  const row = (action) => [
-    link(code(shortId(action.id)), "governance", { action: action.id }),
-    action.kind,
-    action.namespace,
-    stateBadge(action.state),
-    approvals(action),
-    time(action.expires_at_ms),
-  ];
+  const row = (action) => [...actionCells(action), approvals(action), time(action.expires_at_ms)];
   return table(["Action", "Kind", "Namespace", "State", "Approvals", "Expires"], actions.map(row));
 }
 
@@ -105,17 +115,27 @@ function voterTable(voters) {
   return table(["Node", "Organisation", "Region", "Role", "Stream"], voters.map(row));
 }
 
-/** A delta's body in full: its words and `current` marks, then its other fields. */
+/** A delta's body in full: its words, fields and `current` marks, then what `entry` does not draw. */
 function bodyDetails(body, current = {}) {
-  const { title, text, subject, relation, object, ...rest } = body;
-  const { valid_from_ms: from, valid_until_ms: until, ...fields } = rest;
-  const said = { title, text, subject, relation, object, is_cut: false };
-  const item = { ...current, ...said, valid_from: bound(from), valid_until: bound(until) };
-  const filled = Object.entries(relation ? fields : rest).filter(([, value]) => isFilled(value));
-  return [(text || relation || current.state) && entry(item), describe(Object.fromEntries(filled))];
+  const { title, text, subject, relation, object, source, kind, tags, metadata, ...coded } = body;
+  const { valid_from_ms: from, valid_until_ms: until, expires_at_ms, created_at_ms, ...other } = coded;
+  const { confidence_ppm: ppm, key, ...rest } = other;
+  const item = {
+    ...current,
+    ...{ title, text, subject, relation, object, source, tags, metadata, expires_at_ms },
+    memory_kind: kind,
+    key: key?.[0],
+    confidence: ppm >= 0 ? ppm / 1e6 : null,
+    valid_from: bound(from),
+    valid_until: bound(until),
+    is_cut: false,
+  };
+  const unworded = { ...rest, dated: created_at_ms && time(created_at_ms) };
+  const filled = Object.entries(unworded).filter(([, value]) => isFilled(value));
+  return [(text || relation || current.state || until) && entry(item), describe(Object.fromEntries(filled))];
 }
 
-/** A link's bound is in ms, where 0 is open, or in a list that is empty if it is open. */
+/** A bound is in ms, where 0 is open, or in a list that is empty if it is open. */
 const bound = (ms) => (Array.isArray(ms) ? ms[0] : ms || undefined);
 const isFilled = (value) => (typeof value === "object" ? Object.keys(value ?? {}).length : value);
 

@@ -1,10 +1,9 @@
-// The doctor's findings, coming expiries and replication lag.
+// The doctor's findings and advice, coming expiries and replication lag.
 
-import { changeOf } from "./changes.js";
 import {
   badge, card, code, duration, el, isolated, link, message, muted, number, stats, table, time,
 } from "./dom.js";
-import { isDown, peerState, writesNotice } from "./monitoring.js";
+import { writesNotice } from "./monitoring.js";
 import { cutNotice, notice } from "./notices.js";
 
 /** The label and tone of each harm, worst first. */
@@ -15,39 +14,78 @@ const HARMS = {
   none: ["Information"],
 };
 
-/** The doctor reads the whole store, so it runs only on request, or if the `conditions` change. */
+const NO_SCAN = { findings: [], advice: [] };
+
 export function health(page) {
-  return page.live(() => report(page), changeOf(() => conditions(page)));
+  const scan = new Scan(page);
+  return page.live(() => report(page, scan));
 }
 
-/** A node refuses writes only some time after it has lost its peers, so both are followed. */
-async function conditions(page) {
-  const { peers } = await page.ask("peers");
-  const { writes, freshness } = await page.ask("dashboard_summary");
-  return {
-    down: peers.filter(isDown).map(({ peer, state }) => [peer, state]).sort(),
-    refused: writes.refused.map(({ namespace, reason }) => [namespace, reason]),
-    isFresh: freshness.is_fresh,
-  };
+/** The doctor's checks that read the whole store. They run beside the polls, and never delay one. */
+class Scan {
+  /** The last answer of `dashboard_scan`. */
+  answer = NO_SCAN;
+  #page;
+  #summary;
+  #error;
+  #isRunning = false;
+
+  constructor(page) {
+    this.#page = page;
+  }
+
+  /** Scans again after a user's scope was erased, and when the page has reconnected to the node. */
+  runIfOutdated({ erased_scope_count: count }) {
+    const mayNameErased = this.answer !== NO_SCAN && this.answer.erased_scope_count !== count;
+    if (mayNameErased) this.answer = NO_SCAN;
+    if (mayNameErased || this.#summary !== this.#page.summary) this.#run();
+  }
+
+  status() {
+    const { checked_at_ms: atMs } = this.answer;
+    const onclick = () => {
+      this.#run();
+      this.#page.refresh();
+    };
+    return el(
+      "div.row.scan",
+      { ariaBusy: String(this.#isRunning) },
+      muted(atMs ? `The store was scanned at ${time(atMs)}.` : "The store has not been scanned."),
+      el("button", { onclick, disabled: this.#isRunning }, this.#isRunning ? "Scanning…" : "Scan again"),
+      this.#error && el("span.bad", `The scan failed: ${this.#error.message}`),
+    );
+  }
+
+  async #run() {
+    if (this.#isRunning) return;
+    const page = this.#page;
+    this.#summary = page.summary;
+    this.#isRunning = true;
+    this.#error = undefined;
+    try {
+      this.answer = await page.ask("dashboard_scan");
+    } catch (error) {
+      this.#error = error;
+    }
+    this.#isRunning = false;
+    page.refresh();
+  }
 }
 
-async function report(page) {
-  const names = ["doctor", "dashboard_expiries", "dashboard_replication", "peers", "dashboard_summary"];
-  const answers = await Promise.all(names.map((name) => page.call(name)));
-  const [doctor, expiries, replication, { peers }, { writes, freshness }] = answers;
-  const down = peers.filter(isDown);
-  const has = (severity) => doctor.findings.some((each) => each.severity === severity);
-  const needsAttention = has("warning") || down.length > 0;
-  const state = has("error") ? "failing" : needsAttention ? "needs attention" : "healthy";
-  const again = el("button", { onclick: () => page.refresh() }, "Check again");
-  const downStates = down.map((peer) => `${peer.label} is ${peerState(peer)}`);
+async function report(page, scan) {
+  const names = ["findings", "expiries", "replication", "summary"];
+  const answers = await Promise.all(names.map((name) => page.call(`dashboard_${name}`)));
+  const [current, expiries, replication, { writes, freshness }] = answers;
+  scan.runIfOutdated(current);
+  const findings = [...current.findings, ...scan.answer.findings];
+  const count = (...harms) => findings.filter((each) => harms.includes(each.harm)).length;
+  const { advice } = scan.answer;
   return [
-    el("div.row", muted(`Checked at ${time(Date.now())}`), again),
-    down.length > 0 && notice(`${downStates.join(", ")}. See `, link("Peers", "peers"), "."),
     writesNotice(writes, freshness),
     stats({
-      Node: state,
-      Writes: doctor.refuses_writes ? "refused" : writes.refused.length ? "partly refused" : "accepted",
+      "Need action now": count("data", "service"),
+      "Need action soon": count("degraded"),
+      Writes: current.refuses_writes ? "refused" : writes.refused.length ? "partly refused" : "accepted",
       "Writes at risk": number(replication.at_risk),
       "Longest lag": duration(replication.lag_ms),
     }),
@@ -55,8 +93,9 @@ async function report(page) {
       `Writes at risk because no other known node holds their namespace: ${number(replication.without_holder)}. ` +
       "Add a node with `hive invite`, or run `hive backup`.",
     ),
-    card("Findings", doctor.findings.length ? findingTable(doctor.findings) : muted("None.")),
-    card("Coming expiries", expiryTable(expiries)),
+    card("Findings", findings.length ? findingTable(findings) : muted("None."), scan.status()),
+    advice.length > 0 && card("Advice", advice.map((each) => el("p.reason.advice", message(each)))),
+    card("Coming expiries", expiryTable(expiries, current.checked_at_ms)),
     card("Replication lag", replicationTable(replication)),
   ];
 }
@@ -72,14 +111,12 @@ function findingTable(findings) {
   return table(["Needs action", "Finding", "Cause", "Remedy"], ranked.map(row));
 }
 
-function expiryTable({ expiries, truncated }) {
+function expiryTable({ expiries, truncated }, nowMs) {
   const row = ({ kind, name, expires_at_ms: at, is_near: isNear, remedy }) => [
     kind,
     isolated(name),
     time(at),
-    at > Date.now()
-      ? badge(duration(at - Date.now()), isNear ? "warn" : "plain")
-      : badge("expired", "bad"),
+    at > nowMs ? badge(duration(at - nowMs), isNear ? "warn" : "plain") : badge("expired", "bad"),
     isNear && el("p.reason", message(remedy)),
   ];
   return [

@@ -4,6 +4,7 @@ const AREA_PER_NODE = 160 ** 2;
 
 export function forceLayout(cy) {
   const nodes = cy.nodes();
+  if (nodes.empty()) return;
   // Starting from a tree leaves fewer crossings than starting at random.
   cy.layout({ name: "breadthfirst", circle: true }).run();
   const numIter = nodes.length > 100 ? 150 : 1000;

@@ -1,11 +1,10 @@
 // What informed a memory or link, and what it informed.
 
 import { Diagram, details, fitted, theme } from "./diagram.js";
-import { el, empty, filters, link, plural, table, time } from "./dom.js";
-import { entry, plainWords, readEntries } from "./entry.js";
+import { el, empty, filters, link, plural, table } from "./dom.js";
+import { plainWords, readEntries, signedEntry } from "./entry.js";
 import { idLink, statesOf } from "./evidence.js";
 import { cutNotice } from "./notices.js";
-import { author } from "./provenance.js";
 
 const ITEM_COUNT_MAX = 100;
 const BOX_WIDTH_PX = 230;
@@ -51,7 +50,7 @@ async function dependents(page, name) {
 
 const cut = (found) => found.truncated && cutNotice("nearest items", "See `hive lineage`.");
 
-/** Adds what a lineage leaves out: a link's parts and times, and whether a text is cut. */
+/** Adds what a lineage leaves out: a memory's fields, a link's parts, and their evidence. */
 async function completed(page, items) {
   const entries = await readEntries(page, items.map((item) => item.id));
   return items.map((item) => {
@@ -63,12 +62,10 @@ async function completed(page, items) {
 function itemTable(items, firstCell) {
   const row = (item) => [
     [firstCell(item), " ", el("div", idLink(item.id))],
-    entry(item),
-    item.org_name && author(item),
-    item.hlc_ms && time(item.hlc_ms),
+    signedEntry(item),
   ];
-  const headings = ["Distance", "Text", "Author", "Written"];
-  return el("section.card", table(headings, items.map(row), items.map((item) => item.id)));
+  const headings = ["Distance", "Item"];
+  return el("section.card.items", table(headings, items.map(row), items.map((item) => item.id)));
 }
 
 function distance(depth) {
@@ -80,7 +77,8 @@ function elements(items, diagram) {
   const ids = new Set(items.map((item) => item.id));
   function node(item) {
     const row = items.filter((each) => each.depth === item.depth);
-    const states = item.text ? statesOf(item) : [];
+    const flaws = [...statesOf(item), item.rests_on && "rests on a flawed source"].filter(Boolean);
+    const states = item.text ? flaws : [];
     const words = fitted(plainWords(item), BOX_WIDTH_PX - 16, 3);
     const lines = [words, states.length > 0 && `(${states.join(", ")})`];
     return {
@@ -90,7 +88,7 @@ function elements(items, diagram) {
         label: lines.filter(Boolean).join("\n"),
         colour: diagram.colour(item.org_name),
         org: item.org_name,
-        gone: item.state !== "live",
+        gone: flaws.length > 0,
         focus: item.depth === 0,
       },
       position: { x: 250 * (row.indexOf(item) - (row.length - 1) / 2), y: 130 * item.depth },

@@ -20,13 +20,23 @@ const VIEWS = {
 };
 
 let visit = new AbortController();
+let page;
+
+/** Takes a link's secret out of the address bar. A tab that had a view returns to it. */
+async function followLink() {
+  const [, kind, secret] = location.hash.match(/^#(token|code)=(.*)/) ?? [];
+  if (!kind) return;
+  if (page) page.reclaimEntry();
+  else history.replaceState(null, "", "#/search");
+  await signIn(kind, secret);
+}
 
 async function route() {
   visit.abort();
   const { signal } = (visit = new AbortController());
   startLoading();
   try {
-    await signIn();
+    await followLink();
     signal.throwIfAborted();
     const [, name, query] = location.hash.match(/^#\/(\w+)\??(.*)/) ?? [];
     const view = Object.hasOwn(VIEWS, name) ? name : "search";
@@ -34,7 +44,8 @@ async function route() {
       tab.ariaCurrent = tab.hash === href(view) ? "page" : null;
     }
     const params = Object.fromEntries(new URLSearchParams(query));
-    await VIEWS[view](new Page(view, params, signal, route));
+    page = new Page(view, params, signal, route);
+    await VIEWS[view](page);
   } catch (error) {
     if (!signal.aborted) showError(error);
   }

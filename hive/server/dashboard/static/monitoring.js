@@ -5,7 +5,9 @@ import {
 } from "./dom.js";
 import { cutNotice, notice } from "./notices.js";
 
-const PEER_TONES = { alive: "good", suspect: "warn", dead: "bad", left: "bad" };
+const PEER_TONES = {
+  alive: "good", suspect: "warn", dead: "bad", left: "bad", absent: "bad", expired: "bad",
+};
 const STEPS = [
   "Session and rate limits",
   "Decoding",
@@ -22,10 +24,6 @@ const STEPS = [
   "Policy",
   "Quota and durability",
 ];
-
-/** The protocol calls a node that has announced its shutdown `left`. */
-export const peerState = ({ state }) => (state === "left" ? "stopped" : state);
-export const isDown = ({ state }) => ["suspect", "dead", "left"].includes(state);
 
 export function namespaces(page) {
   page.add(filters(page, "Show", [["prefix", "Namespace", { placeholder: "all" }]]));
@@ -62,9 +60,10 @@ export function peers(page) {
   return page.live(async () => {
     const { node, freshness, writes, forks, stalled } = await page.call("dashboard_summary");
     const { peers: met, absent } = await page.call("peers");
-    const known = met.sort((a, b) => a.name.localeCompare(b.name));
+    const unmet = absent.filter((member) => !met.some(({ peer }) => peer === member.peer));
+    const known = [...met, ...unmet].sort((a, b) => a.name.localeCompare(b.name));
     const regions = [...new Set([node.region, ...known.map((peer) => peer.region).sort()])];
-    const headings = ["Node", "Organisation", "Health", "Stream", "Reputation", "Address"];
+    const headings = ["Node", "Organisation", "State", "Stream", "Reputation", "Address"];
     const own = [node.label, node.org, badge("this node"), "", "", code(node.address)];
     function regionCard(region) {
       const rows = known.filter((peer) => peer.region === region).map(peerRow);
@@ -77,7 +76,7 @@ export function peers(page) {
       stats({
         "Known peers": known.length,
         Connected: known.filter((peer) => peer.stream).length,
-        "Stopped, suspect or dead": known.filter(isDown).length,
+        "Out of contact": absent.length,
         "Proven forks": forks,
       }),
       el("div.stack.aligned", regions.map(regionCard)),
@@ -99,15 +98,20 @@ export function writesNotice({ accepted_in: accepted, refused }, freshness) {
   return notice(`The default agent's writes are refused in ${where}.${rest} \`hive status\` says why.`);
 }
 
+/** A member that the node has not met since its start has no address and no reputation. */
 function peerRow(peer) {
   const percent = Math.floor(peer.health_permille / 10);
   return [
     peer.label,
     peer.org_name,
-    [badge(peerState(peer), PEER_TONES[peer.state]), peer.is_shunned && badge("shunned", "bad")],
+    [
+      badge(peer.state, PEER_TONES[peer.state]),
+      peer.state === "left" && muted(" (it was stopped)"),
+      peer.is_shunned && badge("shunned", "bad"),
+    ],
     peer.stream ? "connected" : muted("none"),
-    [el("progress", { max: 100, value: percent }), `${percent}%`],
-    code(peer.address),
+    peer.address && [el("progress", { max: 100, value: percent }), `${percent}%`],
+    peer.address && code(peer.address),
   ];
 }
 

@@ -101,12 +101,16 @@ export class Page {
     }
   }
 
-  /** Opens a view. The same address adds no entry to the history. */
+  /** Opens a view. The same address keeps its entry in the history, and so the user's place. */
   go(params, view = this.view) {
     const address = href(view, params);
-    if (address === href(this.view, this.params)) history.replaceState(null, "", address);
-    else history.pushState(null, "", address);
+    if (address !== href(this.view, this.params)) history.pushState(null, "", address);
     this.#route();
+  }
+
+  /** Makes the history's current entry lead to this visit's address and place. */
+  reclaimEntry() {
+    history.replaceState({ entry: this.place.entry }, "", href(this.view, this.params));
   }
 
   /** Changes parameters within this visit. */

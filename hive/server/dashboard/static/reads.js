@@ -2,7 +2,7 @@
 
 import { changeOf } from "./changes.js";
 import {
-  badge, card, code, el, empty, filters, link, muted, plural, shortId, table, time,
+  badge, card, code, el, empty, filters, link, muted, pager, plural, shortId, table, time,
 } from "./dom.js";
 
 const IDS_SHOWN = 5;
@@ -28,23 +28,37 @@ async function log(page) {
   const headings = ["Time", "Outcome", "Reader", "Operation", "Namespace", "Ids", "Recorded by"];
   return [
     found.reads.length
-      ? card("Reads and denials, newest first", table(headings, found.reads.map(row)))
+      ? card("Reads and denials, newest first", table(headings, found.reads.map((read) => row(page, read))))
       : empty("No reads are recorded."),
-    found.cursor && link("Older", "reads", { id, prefix, reader, org, cursor: found.cursor }),
+    pager(page, "cursor", found.cursor, ["Newest", "Older"]),
   ];
 }
 
-function row(read) {
+/** An entry can have thousands of ids, so the rest are drawn only on request. */
+function idList(page, read) {
+  const { state } = page.place;
+  const key = `${read.record} ${read.at_ms} ${read.ids[0]}`;
+  const shown = state.opened?.includes(key) ? read.ids : read.ids.slice(0, IDS_SHOWN);
+  const restCount = read.ids.length - shown.length;
+  function onclick() {
+    state.opened = [...(state.opened ?? []), key];
+    page.refresh();
+  }
+  return [
+    shown.map((id) => el("div", link(code(shortId(id)), "reads", { id }))),
+    restCount > 0 && el("button.link", { onclick }, plural(restCount, "more", "more")),
+  ];
+}
+
+function row(page, read) {
   const who = [read.operator && "operator", read.agent_name].filter(Boolean).join(" as ");
-  const ids = read.ids.slice(0, IDS_SHOWN).map((id) => link(code(shortId(id)), "reads", { id }));
-  const rest = read.ids.length - ids.length;
   return [
     time(read.at_ms),
     [badge(read.outcome, read.outcome === "read" ? "plain" : "bad"), read.cut_off && badge("cut off")],
     [`${who} of ${read.org_name} `, muted(`through ${read.node_name}`), el("div.muted", read.task)],
     read.operation,
     read.namespace,
-    read.whole ? "all" : [ids.map((each) => el("div", each)), rest > 0 && muted(plural(rest, "more", "more"))],
+    read.whole ? "all" : idList(page, read),
     read.recorded_by,
   ];
 }

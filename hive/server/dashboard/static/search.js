@@ -1,12 +1,9 @@
 // Search results, or the newest memories, each with its provenance.
 
-import {
-  badge, card, code, el, empty, facts, filters, isolated, link, muted, plural, quoted, time,
-} from "./dom.js";
-import { entry, linkTable } from "./entry.js";
+import { card, code, el, empty, filters, muted, plural, quoted, time } from "./dom.js";
+import { itemOf, linkTable, readEntries, signedEntry } from "./entry.js";
 import { cutNotice } from "./notices.js";
 import { keyed } from "./patch.js";
-import { author, foreignBadge, provenance } from "./provenance.js";
 
 const PAGE_COUNT = 50;
 /** Up to this length, a list that the user has extended grows with new memories. */
@@ -17,7 +14,7 @@ const LISTED_COUNT_MAX = 1000;
 export function search(page) {
   page.add(
     filters(page, "Search", [
-      ["q", "Question or keywords", { type: "search", autofocus: true }],
+      ["q", "Question, keywords or id", { type: "search", autofocus: true }],
       ["prefix", "Namespace", { placeholder: "all" }],
     ]),
   );
@@ -27,17 +24,20 @@ export function search(page) {
 async function matches(page) {
   const { q: text, prefix } = page.params;
   const found = await page.call("dashboard_search", { text, prefix, count: PAGE_COUNT });
-  const { memories, recall: { links = [], dates = [], crowded_out: others = [] } = {} } = found;
+  const { links = [], recall: { dates = [], crowded_out: others = [] } = {} } = found;
+  const named = found.named && (await readEntries(page, [found.named])).get(found.named);
+  const memories = found.memories.filter(({ id }) => id !== found.named);
   const dateRead = ({ text, since_ms: since, until_ms: until }) =>
     muted("Read ", quoted(text), ` as ${time(since)} to ${time(until)}.`);
   return [
+    named && [muted("The item with this id"), itemCard(named)],
     dates.map(dateRead),
     links.length > 0 && card("Links", linkTable(links)),
     memories.length
       ? muted(plural(memories.length, "best match", "best matches"))
-      : empty("No memory on this node matches."),
+      : !named && empty("No memory on this node matches."),
     memories.map(memoryCard),
-    memories.length === PAGE_COUNT && cutNotice(`best ${PAGE_COUNT} matches`, "Narrow the search."),
+    found.memories.length === PAGE_COUNT && cutNotice(`best ${PAGE_COUNT} matches`, "Narrow the search."),
     others.length > 0 && muted("Also from other organisations"),
     others.map(memoryCard),
   ];
@@ -88,31 +88,5 @@ async function newest(page) {
   ];
 }
 
-function memoryCard(memory) {
-  const claims = facts({
-    Source: memory.source && isolated(memory.source),
-    Kind: memory.kind && isolated(memory.kind),
-    Confidence: memory.confidence,
-    "Valid from": memory.valid_from_ms ? time(memory.valid_from_ms) : null,
-    "Valid until": memory.valid_until_ms ? time(memory.valid_until_ms) : null,
-    Expires: memory.expires_at_ms ? time(memory.expires_at_ms) : null,
-  });
-  const article = el(
-    "article.card",
-    entry(memory),
-    el(
-      "div.row",
-      el("span", author(memory)),
-      foreignBadge(memory),
-      memory.match === "weak" && badge("weak match"),
-      link(memory.namespace, "search", { prefix: memory.namespace }),
-      muted(time(memory.hlc_ms)),
-      memory.tags.map((tag) => badge(["#", isolated(tag)])),
-      el("span.spacer"),
-      link("Lineage", "lineage", { id: memory.id }),
-      link("Links", "graph", { entity: memory.id }),
-    ),
-    el("details", el("summary", "Provenance"), provenance(memory), claims),
-  );
-  return keyed(memory.id, article);
-}
+const itemCard = (item) => keyed(item.id, el("article.card", signedEntry(item)));
+const memoryCard = (memory) => itemCard(itemOf(memory));

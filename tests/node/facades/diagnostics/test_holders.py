@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from hive.node.facades.diagnostics.holders import findings
+from hive.node.facades.diagnostics.holders import findings, fork_findings
 from hive.protocol.certified_log.charter import RESET
 from tests.protocol.consensus.helpers import is_level, reverted_while_cut_off
 from tests.protocol.erasure.helpers import contested, erase_as_protocol_4
@@ -8,7 +8,7 @@ from tests.protocol.erasure.helpers import contested, erase_as_protocol_4
 
 def test_doctor_reports_a_forked_log_and_the_reset_in_its_hint_repairs_it():
     def warnings():
-        return [each["code"] for each in findings(hive.cluster.peers[other.number])]
+        return [each["code"] for each in fork_findings(hive.cluster.peers[other.number])]
 
     hive, voter, other = reverted_while_cut_off()
     hive.run = lambda s: hive.world.run(hive.world.now_us + int(s * 1e6))  # no invariant checks
