@@ -8,10 +8,12 @@ from typing import Any, Final
 
 from .link_usage import ALL, DIRECTIONS, ROLES
 from .measurements import CAUSES, PER_NODE
+from .percentiles import percentiles_text
 from .runs.statistics import number
 from .scopes import SCOPES
 
 KINDS_SHOWN: Final = 5
+RECOVERIES_SHOWN: Final = 5
 LINK_HEADINGS: Final = ("nodes", "mean sent", "peak sent", "mean received", "peak received")
 
 Figures = Mapping[str, Any]
@@ -32,8 +34,8 @@ def sample_text(shape: Mapping[str, int]) -> str:
     return (
         f"{shape['nodes_run']:,} of {shape['nodes']:,} nodes were run, with "
         f"{shape['whole_cells']:,} of {shape['cells']:,} cells whole. Means and counts of nodes "
-        "are scaled up. Times and peaks are those of the nodes run, and a whole run's are usually "
-        "higher, above all in a recovery."
+        "are scaled up. Recovery times, most delivery times, peaks, false deaths and what each "
+        "role sends are left out: a run with --set whole_cells=0 gives them."
     )
 
 
@@ -53,10 +55,28 @@ def outcome_rows(data: Figures) -> Iterator[Row]:
         yield from _delivery_rows(data)
     if spread := data.get("revocations"):
         yield from _revocation_rows(spread)
-    if catch_up := data.get("catch_up"):
-        yield "time to catch up", catch_up_text(catch_up)
+    yield from _recovery_rows(data)
+    if data.get("false_deaths") or ("false_deaths" in data and "congestion" in data):
+        yield "false deaths", f"{data['false_deaths']:,}"
+
+
+def _recovery_rows(data: Figures) -> Iterator[Row]:
+    recoveries = data.get("recoveries", ())
+    if "catch_up" in data or recoveries:
+        yield "time to catch up", _catch_up_or_none(data)
     if "converged_s" in data:
-        yield "time to converge", f"{number(data['converged_s'])} s"
+        since = "the last fault" if recoveries else "the inject phase"
+        yield "time to converge", f"{number(data['converged_s'])} s after {since}"
+    if 1 < len(recoveries) <= RECOVERIES_SHOWN:
+        for recovery in recoveries:
+            text = f"{recovery['fault']}: {_catch_up_or_none(recovery)}"
+            if "converged_s" in recovery:
+                text += f"; converged in {number(recovery['converged_s'])} s"
+            yield f"  from {number(recovery['ended_s'])} s", text
+
+
+def _catch_up_or_none(data: Figures) -> str:
+    return catch_up_text(data["catch_up"]) if "catch_up" in data else "no node had missed a write"
 
 
 def cost_rows(data: Figures) -> Iterator[Row]:
@@ -67,8 +87,10 @@ def cost_rows(data: Figures) -> Iterator[Row]:
         yield f"kB/s {direction}, by kind", ", ".join(kinds) or "none"
     for key, label in PER_NODE.items():
         if rates := data.get(key):
-            busiest = f"busiest: {rates['busiest']} with {number(rates['max_per_s'])}/s"
-            yield label, f"{number(rates['mean_per_s'])}/s per node; {busiest}"
+            text = f"{number(rates['mean_per_s'])}/s per node"
+            if "busiest" in rates:
+                text += f"; busiest: {rates['busiest']} with {number(rates['max_per_s'])}/s"
+            yield label, text
     if "copies_per_delivery" in data:
         yield "copies per delivery", f"{data['copies_per_delivery']:.2f}"
 
@@ -93,11 +115,15 @@ def kilobytes(bytes_count: float | None) -> str:
     return "–" if bytes_count is None else number(bytes_count / 1_000)
 
 
+def _times_text(times: Figures, unit: str) -> str:
+    return f"{percentiles_text(times, unit)} ({times['timed']:,} timed)"
+
+
 def catch_up_text(catch_up: Figures) -> str:
     parts = []
     if catch_up["timed"]:
-        times = f"p50 {number(catch_up['p50_s'])} s, slowest {number(catch_up['max_s'])} s"
-        parts.append(f"{times} ({catch_up['timed']:,} timed)")
+        is_known = "max_s" in catch_up
+        parts.append(_times_text(catch_up, "s") if is_known else "left out by whole_cells")
     if catch_up["unfinished"]:
         parts.append(f"{catch_up['unfinished']:,} had not finished when the run ended")
     return "; ".join([*parts, f"most writes missed by a node: {catch_up['missed_writes_max']:,}"])
@@ -106,6 +132,8 @@ def catch_up_text(catch_up: Figures) -> str:
 def _congestion_rows(congestion: Figures) -> Iterator[Row]:
     if congestion["is_too_slow"]:
         yield "links", "too slow for this load: raise link_mbit_s, or write less"
+    if "busiest_link_percent" not in congestion:
+        return
     yield (
         "busiest link",
         f"in use for {congestion['busiest_link_percent']:.0f}% of the inject phase",
@@ -156,15 +184,15 @@ def fault_texts(data: Figures) -> list[str]:
 
 def _delivery_rows(data: Figures) -> Iterator[Row]:
     delivery = data["delivery"]
-    parts = {"delivery to all holders": delivery}
+    parts = {"delivery to 90% of holders": data.get("delivery_to_most")}
+    parts["delivery to all holders"] = delivery
     if all(scope in data for scope in SCOPES):
         parts |= {f"  {scope}": data[scope].get("delivery") for scope in SCOPES}
     parts["  an author's first write"] = delivery.get("first")
     parts["  later writes"] = delivery.get("later")
     for label, part in parts.items():
-        if part and part["timed"]:
-            times = f"p50 {number(part['p50_ms'])} ms, p99 {number(part['p99_ms'])} ms"
-            yield label, f"{times} ({part['timed']:,} timed)"
+        if part and percentiles_text(part, "ms"):
+            yield label, _times_text(part, "ms")
     yield "never delivered", f"{delivery['never_delivered']:,}"
     for cause, count in delivery.get("never_delivered_by_cause", {}).items():
         yield f"  {cause}", f"{count:,}: {CAUSES[cause]}"
@@ -175,8 +203,7 @@ def _revocation_rows(spread: Figures) -> Iterator[Row]:
     is_short = spread["issued"] < spread["attempted"]
     yield "revocations", issued + "; the issuer of the others was down" * is_short
     if spread["timed"]:
-        times = f"p50 {number(spread['p50_ms'])} ms, last {number(spread['max_ms'])} ms"
-        yield "  arrival at a node", f"{times} ({spread['timed']:,} timed)"
+        yield "  arrival at a node", _times_text(spread, "ms")
     for key, label in (("after_restart", "after a restart"), ("never_reached", "never arrived")):
         if spread[key]:
             yield f"  {label}", f"{spread[key]:,}"

@@ -11,15 +11,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from hive.wire.clock import MILLISECOND_US, SECOND_US
+from hive.wire.clock import SECOND_US
 
 from .link_usage import ALL, LinkUsage
-from .runs.statistics import percentile
+from .percentiles import percentiles
+from .sampled_figures import without_unreliable
 from .scopes import SCOPES
 
 INTERVAL_COUNT_MAX: Final = 60
 SATURATED_SHARE: Final = 0.9
 """A link that is in use for this much of the inject phase is too slow for its load."""
+MOST_HOLDERS_SHARE: Final = 0.9
 NODE_DOWN: Final = "node_down"
 """The reason for a write whose node was not running, or stopped before it answered."""
 CAUSES: Final = {
@@ -50,7 +52,10 @@ class WriteResult:
     refusal: str = ""
     """The reason; empty if the write was accepted."""
     delivery_us: int | None = None
-    """The time until the last holder that kept running had stored it. None if there was none."""
+    """The time until the last holder had stored it, of those that were not down or cut off from
+    the writer. None if there was none."""
+    most_holders_us: int | None = None
+    """The time until `MOST_HOLDERS_SHARE` of the same holders had stored it."""
     is_undelivered: bool = False
     """Whether some holder had not received the accepted write by the end of the run."""
     is_first: bool = False
@@ -63,13 +68,25 @@ class WriteResult:
 
 @dataclass(frozen=True, slots=True)
 class CatchUp:
-    """How a restarted node fetched the writes that it had missed."""
+    """How a node fetched the writes that it had missed."""
 
     at_us: int
-    """When the node started."""
+    """When the fault ended, or the node started."""
     write_count: int
     time_us: int | None
-    """From its start until it had stored them all. None if the run ended first."""
+    """From then until it had stored them all. None if the run ended first."""
+    weight: float = 1.0
+    """How many nodes it stands for."""
+
+
+@dataclass(frozen=True, slots=True)
+class Recovery:
+    """The end of the faults that ended at one time."""
+
+    at_us: int
+    name: str
+    agreed_us: int | None
+    """From then until all nodes were running and agreed on the membership, if they did."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +149,12 @@ class Measurements:
     links: LinkUsage | None = field(default=None, compare=False)
     congestion: Congestion | None = None
     catch_ups: Sequence[CatchUp] = ()
+    recoveries: Sequence[Recovery] = ()
+    """In order of time."""
+    false_death_count: int | None = None
+    """How often a running and reachable node was declared dead."""
+    is_sampled: bool = False
+    """Whether only some nodes ran, so that some figures would be wrong."""
     copies_per_delivery: float | None = None
     """How often a node that stored a write received it, on average."""
 
@@ -147,6 +170,10 @@ class Measurements:
 
     def to_plain(self) -> dict[str, Any]:
         """The summary for JSON."""
+        data = self._figures()
+        return without_unreliable(data) if self.is_sampled else data
+
+    def _figures(self) -> dict[str, Any]:
         data: dict[str, Any] = {"duration_s": self.duration_us / SECOND_US}
         if self.writes is not None:
             data |= _summary_of_writes(self.writes)
@@ -162,10 +189,7 @@ class Measurements:
                 ]
         if self.revocations:
             data["revocations"] = _spread(self.revocations)
-        if self.catch_ups:
-            data["catch_up"] = _summary_of_catch_ups(self.catch_ups)
-        if self.converged_us is not None:
-            data["converged_s"] = self.converged_us / SECOND_US
+        data |= self._recovery_figures()
         for key in PER_NODE:
             if self.duration_us and (counts := getattr(self, key)):
                 data[key] = self._rates(counts)
@@ -185,6 +209,41 @@ class Measurements:
         if self.copies_per_delivery is not None:
             data["copies_per_delivery"] = self.copies_per_delivery
         return data | {"timeline": self._timeline()}
+
+    def _recovery_figures(self) -> dict[str, Any]:
+        """The overall time to converge is that of the last fault, if there was one."""
+        data: dict[str, Any] = {}
+        if self.catch_ups:
+            data["catch_up"] = _summary_of_catch_ups(self.catch_ups)
+        if self.recoveries:
+            data["recoveries"] = [self._recovery(recovery) for recovery in self.recoveries]
+        converged_us = self.converged_us
+        if converged_us is not None and self.recoveries:
+            converged_us = self._converged_after_us(self.recoveries[-1])
+        if converged_us is not None:
+            data["converged_s"] = converged_us / SECOND_US
+        if self.false_death_count is not None:
+            data["false_deaths"] = self.false_death_count
+        return data
+
+    def _recovery(self, recovery: Recovery) -> dict[str, Any]:
+        data: dict[str, Any] = {"fault": recovery.name, "ended_s": recovery.at_us / SECOND_US}
+        if catch_ups := self._catch_ups_after(recovery):
+            data["catch_up"] = _summary_of_catch_ups(catch_ups)
+        if (converged_us := self._converged_after_us(recovery)) is not None:
+            data["converged_s"] = converged_us / SECOND_US
+        return data
+
+    def _catch_ups_after(self, recovery: Recovery) -> list[CatchUp]:
+        return [catch_up for catch_up in self.catch_ups if catch_up.at_us == recovery.at_us]
+
+    def _converged_after_us(self, recovery: Recovery) -> int | None:
+        """Whole replicas can be compared only after the inject phase, when nobody writes."""
+        waits_us = [recovery.agreed_us, *(x.time_us for x in self._catch_ups_after(recovery))]
+        if recovery.at_us == self.duration_us:
+            waits_us.append(self.converged_us)
+        known_us = [wait_us for wait_us in waits_us if wait_us is not None]
+        return max(known_us) if len(known_us) == len(waits_us) else None
 
     def _rates(self, counts: Mapping[str, int]) -> dict[str, Any]:
         """The mean leaves out the time in which nodes were stopped."""
@@ -236,6 +295,8 @@ def _summary_of_writes(writes: Sequence[WriteResult]) -> dict[str, Any]:
     }
     if delivery := _delivery(writes):
         data["delivery"] = delivery
+    if most_us := [x.most_holders_us for x in writes if x.most_holders_us is not None]:
+        data["delivery_to_most"] = {"timed": len(most_us), **_percentiles(most_us)}
     return data
 
 
@@ -263,8 +324,7 @@ def _spread(revocations: Sequence[RevocationResult]) -> dict[str, Any]:
 
 
 def _percentiles(times_us: list[int]) -> dict[str, float]:
-    ranks = {"p50_ms": 50, "p99_ms": 99, "max_ms": 100} if times_us else {}
-    return {key: percentile(times_us, rank) / MILLISECOND_US for key, rank in ranks.items()}
+    return percentiles(((time_us, 1) for time_us in times_us), "ms")
 
 
 def _refusal_span(writes: Sequence[WriteResult]) -> dict[str, float]:
@@ -274,18 +334,17 @@ def _refusal_span(writes: Sequence[WriteResult]) -> dict[str, float]:
 
 
 def _summary_of_catch_ups(catch_ups: Sequence[CatchUp]) -> dict[str, Any]:
-    times_us = [catch_up.time_us for catch_up in catch_ups if catch_up.time_us is not None]
-    ranks = {"p50_s": 50, "p99_s": 99, "max_s": 100} if times_us else {}
+    times_us = [(x.time_us, x.weight) for x in catch_ups if x.time_us is not None]
     return {
         "timed": len(times_us),
         "unfinished": len(catch_ups) - len(times_us),
         "missed_writes_max": max(catch_up.write_count for catch_up in catch_ups),
-        **{key: percentile(times_us, rank) / SECOND_US for key, rank in ranks.items()},
+        **percentiles(times_us, "s"),
     }
 
 
 def _catch_up_spans(catch_ups: Sequence[CatchUp]) -> list[list[float]]:
-    """For the nodes that started at one time: that time, and when the last had caught up."""
+    """For the catch-ups that began at one time: that time, and when the last one ended."""
     ends_us: dict[int, int] = {}
     for catch_up in catch_ups:
         end_us = catch_up.at_us + (catch_up.time_us or 0)

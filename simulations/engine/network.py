@@ -44,14 +44,12 @@ class Traffic:
     corrupt_count: int = 0
 
 
-class _ActiveFault:
-    """An active link fault."""
+class Paths:
+    """The paths between nodes that a link fault affects."""
 
-    __slots__ = ("destinations", "disturbance", "is_mutual", "sources", "state")
+    __slots__ = ("destinations", "is_mutual", "sources")
 
-    def __init__(self, disturbance: Disturbance, state: LinkFaultState) -> None:
-        self.disturbance = disturbance
-        self.state = state
+    def __init__(self, disturbance: Disturbance) -> None:
         self.sources = frozenset(disturbance.sources)
         self.destinations = frozenset(disturbance.destinations)
         self.is_mutual = isinstance(disturbance, Cut) and disturbance.is_mutual
@@ -66,6 +64,15 @@ class _ActiveFault:
         return (not self.sources or source in self.sources) and (
             not self.destinations or destination in self.destinations
         )
+
+
+class _ActiveFault(Paths):
+    __slots__ = ("disturbance", "state")
+
+    def __init__(self, disturbance: Disturbance, state: LinkFaultState) -> None:
+        super().__init__(disturbance)
+        self.disturbance = disturbance
+        self.state = state
 
 
 class Network:

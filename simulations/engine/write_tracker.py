@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from operator import attrgetter
+from typing import Final, NamedTuple
 
 from hive.protocol.ports import PutDelta, PutRun, Write
 
-from .measurements import CatchUp, RevocationResult, WriteResult
+from .measurements import MOST_HOLDERS_SHARE, CatchUp, RevocationResult, WriteResult
+from .percentiles import Distribution
 
 NO_ANSWER: Final = "no_answer"
 AWAITED_CAUSES: Final = ("holder_down", "in_transit")
@@ -33,6 +36,16 @@ class TrackedWrite:
         self.refusal, self.last_id = "", last_id
 
 
+class FaultEnd(NamedTuple):
+    """The end of a fault. The two functions take the numbers of two nodes."""
+
+    at_us: int
+    affected: Callable[[int, int], bool]
+    """Whether the fault hit either node, or the path between them."""
+    separated: Callable[[int, int], bool]
+    """Whether it stopped either node, or cut that path."""
+
+
 class WriteTracker:
     """`holders_of` gives the nodes that should store a write; `cause_of` says why some did not."""
 
@@ -42,6 +55,10 @@ class WriteTracker:
         cause_of: Callable[[TrackedWrite, Sequence[int]], str],
     ) -> None:
         self.writes: list[TrackedWrite] = []
+        self.fault_ends: list[FaultEnd] = []
+        """In order of time."""
+        self.weights: dict[int, float] = {}
+        """By node number, how many nodes it stands for, if not 1."""
         self._holders_of = holders_of
         self._cause_of = cause_of
         self._arrivals_us: dict[bytes, dict[int, int]] = defaultdict(dict)
@@ -75,11 +92,13 @@ class WriteTracker:
         for write in self.writes:
             log = write.author, write.namespace
             missing = self._missing(write)
+            times = None if missing else self._delivery_times(write)
             results.append(
                 WriteResult(
                     at_us=write.at_us - start_us,
                     refusal=write.refusal,
-                    delivery_us=None if missing else self._delivery_us(write),
+                    delivery_us=times.at(1) if times else None,
+                    most_holders_us=times.at(MOST_HOLDERS_SHARE) if times else None,
                     is_undelivered=bool(missing),
                     cause=self._cause_of(write, missing) if missing else "",
                     is_first=log not in logs,
@@ -91,10 +110,11 @@ class WriteTracker:
         return results
 
     def catch_ups(self, start_us: int) -> list[CatchUp]:
-        """For each start of a node, how it fetched the earlier writes that it had missed.
+        """For each node and each fault's end or restart, how it fetched the writes that it lacked.
 
-        A write that can no longer arrive, such as a revoked one, is not waited for. Starts are
-        counted from `start_us`.
+        A write counts for the last such event before its arrival that affected its writer or this
+        holder. A write that can no longer arrive, such as a revoked one, is not waited for. Times
+        are counted from `start_us`.
         """
         missed: dict[tuple[int, int], list[int | None]] = defaultdict(list)
         for write in self.writes:
@@ -105,13 +125,31 @@ class WriteTracker:
                 if stored_us is None and not is_awaited:
                     continue
                 starts_us = self._starts_us[node]
-                before = [at_us for at_us in starts_us if stored_us is None or at_us <= stored_us]
-                if before and before[-1] > write.at_us:
-                    missed[node, before[-1]].append(stored_us)
+                events_us = [at for at in starts_us if stored_us is None or at <= stored_us]
+                ends = self._ends_between(write.at_us, stored_us)
+                events_us += [end.at_us for end in ends if end.affected(write.node, node)]
+                if (last_us := max(events_us, default=0)) > write.at_us:
+                    missed[node, last_us].append(stored_us)
         return [
-            CatchUp(at_us - start_us, len(stored_us), _longest_wait_us(at_us, stored_us))
-            for (_, at_us), stored_us in missed.items()
+            CatchUp(
+                at_us - start_us,
+                len(stored_us),
+                _longest_wait_us(at_us, stored_us),
+                self.weights.get(node, 1.0),
+            )
+            for (node, at_us), stored_us in missed.items()
         ]
+
+    def was_separated(self, one: int, other: int, from_us: int, until_us: int) -> bool:
+        """Whether `other` restarted in this time, or a fault that separated the nodes ended."""
+        ends = self._ends_between(from_us, until_us)
+        has_restarted = self._has_restarted(other, from_us, until_us)
+        return has_restarted or any(end.separated(one, other) for end in ends)
+
+    def _ends_between(self, from_us: int, until_us: int | None) -> list[FaultEnd]:
+        ends, time_of = self.fault_ends, attrgetter("at_us")
+        last = len(ends) if until_us is None else bisect_right(ends, until_us, key=time_of)
+        return ends[bisect_right(ends, from_us, key=time_of) : last]
 
     def spread(self, arrivals_us: Mapping[int, int], nodes: Sequence[int]) -> RevocationResult:
         """The result of a revocation for these nodes. Its first arrival is at its issuer."""
@@ -138,14 +176,15 @@ class WriteTracker:
     def _has_restarted(self, node: int, from_us: int, until_us: int) -> bool:
         return any(from_us < at_us <= until_us for at_us in self._starts_us[node])
 
-    def _delivery_us(self, write: TrackedWrite) -> int | None:
+    def _delivery_times(self, write: TrackedWrite) -> Distribution | None:
+        """Leaves out the holders that were down or cut off, which `catch_ups` covers."""
         arrivals_us = self._arrivals_us[write.last_id]
-        times_us = (
-            arrivals_us[node] - write.at_us
+        times_us = [
+            (arrivals_us[node] - write.at_us, self.weights.get(node, 1.0))
             for node in self._receivers(write)
-            if not self._has_restarted(node, write.at_us, arrivals_us[node])
-        )
-        return max(times_us, default=None)
+            if not self.was_separated(write.node, node, write.at_us, arrivals_us[node])
+        ]
+        return Distribution(times_us) if times_us else None
 
 
 def _longest_wait_us(from_us: int, stored_us: Sequence[int | None]) -> int | None:

@@ -15,7 +15,7 @@ from hive.errors import ConfigError
 
 from ..peers.faults.catalogue import Fault, NetworkFault, NodeFault
 from ..peers.world.workload import Remember, Revoke, UserAction
-from .sample import Cell, PlannedNode, Sample, partial_cells, sample_of
+from .sample import Cell, PlannedNode, Sample, kinds_of_cells, sample_of
 from .settings import WHOLE_RUN_HINT
 
 
@@ -29,9 +29,10 @@ class Plan(NamedTuple):
 
 def with_whole_cells(plan: Plan, whole_count: int) -> Plan:
     """The plan without the absent nodes. Raises `ConfigError` if it needs one of them."""
-    partial = partial_cells([node.place for node in plan.nodes], whole_count, plan.faults)
+    speeds = [node.link_mbit_s for node in plan.nodes]
+    kinds = kinds_of_cells([node.place for node in plan.nodes], speeds, whole_count, plan.faults)
     is_private = any(isinstance(deed, Remember) and not deed.is_common for deed in plan.deeds)
-    sample = sample_of(plan.nodes, partial, has_private_writes=is_private)
+    sample = sample_of(plan.nodes, kinds, has_private_writes=is_private)
     carriers = _Carriers(plan.nodes, sample)
     deeds = tuple(map(carriers.carry, plan.deeds))
     counterparts = {number: carriers.positions[of] for number, of in sample.counterparts.items()}
@@ -39,7 +40,6 @@ def with_whole_cells(plan: Plan, whole_count: int) -> Plan:
         replace(
             plan.nodes[number],
             weight=weight,
-            absent_count=sample.absent_counts.get(number, 0.0),
             carried=tuple(carriers.carried[number]),
             counterpart=counterparts.get(number),
         )

@@ -1,7 +1,8 @@
 """Chooses the nodes that a fleet runs if its scenario sets `whole_cells`.
 
-Cells are alike, so a few run whole and stand for the members of all. Of each other cell, a
-*partial* one, only these nodes run:
+Cells are of one *kind* if the same faults hit them and their links have the same speed. A few of
+each kind run whole, and stand for the members of that kind. Of each other cell, a *partial* one,
+only these nodes run:
 
 - Its super-peers, through which shared writes cross between cells.
 - Its issuers, which attest freshness.
@@ -12,8 +13,8 @@ An election ranks each node by itself, so the nodes that run elect the same supe
 cell would. That holds only while a fault hits a partial cell entirely or not at all.
 
 A node of a partial cell has too few neighbours there. So its traffic within the cell is counted as
-that of its *counterpart*, a node with the same role in a whole cell. The writes that it receives
-are its own, because it gets each once, whether its parent is inside the cell or outside.
+that of its *counterpart*, a node with the same role in a whole cell of its kind. The writes that it
+receives are its own, because it gets each once, whether its parent is inside the cell or outside.
 """
 
 from __future__ import annotations
@@ -29,7 +30,6 @@ from hive.protocol.membership.election import elect
 from hive.protocol.membership.hierarchy import SEATS
 from hive.protocol.state.place import Place as CellName
 
-from ..engine.link_faults import Cut
 from ..engine.topology import Place
 from ..peers.faults.catalogue import Crash, Fault, NetworkFault
 from ..peers.world.case_fields import nodes_of
@@ -57,10 +57,9 @@ class PlannedNode:
     region: str
     place: Place
     is_issuer: bool
+    link_mbit_s: float
     weight: float = 1.0
     """How many nodes it stands for."""
-    absent_count: float = 0.0
-    """Its share of its cell's absent members."""
     carried: tuple[int, ...] = ()
     """The absent nodes whose agents act on it."""
     counterpart: int | None = None
@@ -80,8 +79,14 @@ class Sample:
     super_peers: dict[Cell, tuple[int, ...]]
     """Those of each cell."""
     counterparts: dict[int, int]
-    absent_counts: dict[int, float]
-    """These two have each node that runs in a partial cell."""
+    """For each node that runs in a partial cell."""
+
+
+class Kind(NamedTuple):
+    """The cells of one kind."""
+
+    whole: list[Cell]
+    partial: list[Cell]
 
 
 def cells_of(places: Sequence[Place]) -> dict[Cell, list[int]]:
@@ -100,29 +105,29 @@ def require_cell_sizes(places: Sequence[Place]) -> None:
         raise ConfigError(said, hint="raise world.cells or world.clusters")
 
 
-def partial_cells(places: Sequence[Place], whole_count: int, faults: Sequence[Fault]) -> list[Cell]:
-    """The cells that do not run whole. Raises `ConfigError` if a fault needs one of them whole."""
-    cells = cells_of(places)
-    lost = {Cell.of(places[number]) for fault in faults for number in _lost_nodes(fault)}
-    partial = sorted(cells, key=lambda cell: cell in lost)[whole_count:]
-    for fault, numbers in _targets(faults):
-        hit_counts = Counter(Cell.of(places[number]) for number in numbers)
-        for cell in filter(hit_counts.__contains__, partial):
-            if not isinstance(fault, Crash | NetworkFault) or hit_counts[cell] < len(cells[cell]):
+def kinds_of_cells(
+    places: Sequence[Place], speeds: Sequence[float], whole_count: int, faults: Sequence[Fault]
+) -> list[Kind]:
+    """`speeds` has each node's link speed. Raises `ConfigError` if a fault needs an absent node."""
+    cells, targets = cells_of(places), list(_targets(faults))
+    alike: dict[tuple[float, ...], list[Cell]] = defaultdict(list)
+    for cell, numbers in cells.items():
+        is_hit = (not hit.isdisjoint(numbers) for _, hit in targets)
+        alike[speeds[numbers[0]], *is_hit].append(cell)
+    kinds = [Kind(same[:whole_count], same[whole_count:]) for same in alike.values()]
+    for cell in sorted(cell for kind in kinds for cell in kind.partial):
+        numbers = cells[cell]
+        for fault, hit in targets:
+            hit_count = len(hit.intersection(numbers))
+            is_uniform = isinstance(fault, Crash | NetworkFault) and hit_count == len(numbers)
+            if hit_count and not is_uniform:
                 raise ConfigError(
                     f"whole_cells cannot answer the fault {fault.label!r}: it hits "
-                    f"{hit_counts[cell]} of the {len(cells[cell])} nodes of "
-                    f"{places[cells[cell][0]].cell_name} one by one, and most of them are not run",
+                    f"{hit_count} of the {len(numbers)} nodes of "
+                    f"{places[numbers[0]].cell_name} one by one, and most of them are not run",
                     hint=WHOLE_RUN_HINT,
                 )
-    return partial
-
-
-def _lost_nodes(fault: Fault) -> tuple[int, ...]:
-    """The nodes that a fault stops or cuts off."""
-    if not isinstance(fault, NetworkFault):
-        return nodes_of(fault)
-    return fault.disturbance.sources if isinstance(fault.disturbance, Cut) else ()
+    return kinds
 
 
 def _targets(faults: Sequence[Fault]) -> Iterator[tuple[Fault, set[int]]]:
@@ -140,7 +145,7 @@ def _targets(faults: Sequence[Fault]) -> Iterator[tuple[Fault, set[int]]]:
 
 
 def sample_of(
-    nodes: Sequence[PlannedNode], partial: Sequence[Cell], *, has_private_writes: bool
+    nodes: Sequence[PlannedNode], kinds: Sequence[Kind], *, has_private_writes: bool
 ) -> Sample:
     """The nodes that run. The ordinary members of the whole cells stand for the absent ones."""
     cells = cells_of([node.place for node in nodes])
@@ -149,25 +154,24 @@ def sample_of(
     for cell, numbers in cells.items():
         super_peers[cell], highest = _super_peers_and_highest([nodes[each] for each in numbers])
         needed.update(super_peers[cell], highest if has_private_writes else ())
-    whole = sorted(set(cells).difference(partial))
-    ordinary = [number for cell in whole for number in cells[cell] if number not in needed]
-    if not ordinary:
-        raise ConfigError(
-            "the whole cells have no ordinary member that could stand for those of the others",
-            hint="cells this small need no shortcut: set world.whole_cells to 0",
-        )
-    weight = (len(nodes) - len(needed)) / len(ordinary)
-    weights = dict.fromkeys(needed, 1.0) | dict.fromkeys(ordinary, weight)
-    whole_super_peers = cycle(number for cell in whole for number in super_peers[cell])
-    whole_members = cycle(ordinary)
-    sample = Sample(dict(sorted(weights.items())), super_peers, {}, {})
-    for cell in partial:
-        running = [number for number in cells[cell] if number in needed]
-        for number in running:
-            alike = whole_super_peers if number in super_peers[cell] else whole_members
-            sample.counterparts[number] = next(alike)
-            sample.absent_counts[number] = len(cells[cell]) / len(running) - 1
-    return sample
+    weights = dict.fromkeys(needed, 1.0)
+    counterparts: dict[int, int] = {}
+    for whole, partial in kinds:
+        ordinary = [number for cell in whole for number in cells[cell] if number not in needed]
+        others = [number for cell in partial for number in cells[cell]]
+        if others and not ordinary:
+            raise ConfigError(
+                "the whole cells have no ordinary member that could stand for those of the others",
+                hint="cells this small need no shortcut: set world.whole_cells to 0",
+            )
+        absent_count = sum(number not in needed for number in others)
+        weights |= {number: 1 + absent_count / len(ordinary) for number in ordinary}
+        whole_super_peers = cycle(number for cell in whole for number in super_peers[cell])
+        whole_members = cycle(ordinary)
+        for number in filter(needed.__contains__, others):
+            is_super_peer = number in super_peers[Cell.of(nodes[number].place)]
+            counterparts[number] = next(whole_super_peers if is_super_peer else whole_members)
+    return Sample(dict(sorted(weights.items())), super_peers, counterparts)
 
 
 def _super_peers_and_highest(

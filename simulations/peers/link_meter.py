@@ -28,7 +28,6 @@ class LinkMeter:
         """By node number, the seconds of the inject phase in which it ran."""
         self.sent_bytes: Counter[int] = Counter()
         """By node number, what it sent in those seconds."""
-        self._weight_s: dict[int, float] = defaultdict(float)
         self._world = world
         self._began_us = world.now_us
         self._second = 0
@@ -67,26 +66,14 @@ class LinkMeter:
     def end_second(self) -> None:
         """Must be called after each virtual second."""
         tables = self._sent.pop(self._second, {}), self._received.pop(self._second, {})
-        absent_share = self._running_share_of_absent()
         for node in self._world.nodes:
             if node.is_up:
-                weight = 1 + (node.weight - 1) * absent_share
                 by_direction = [_bytes_of(node, table) for table in tables]
-                self.usage.add(self._second, _role_of(node), weight, by_direction)
+                self.usage.add(self._second, _role_of(node), node.weight, by_direction)
                 if self.usage.duration_s is None:
                     self.running_s[node.number] += 1
-                    self._weight_s[node.number] += weight
                     self.sent_bytes[node.number] += by_direction[0].total()
         self._second += 1
-
-    def _running_share_of_absent(self) -> float:
-        nodes = self._world.nodes
-        total = sum(node.absent_count for node in nodes)
-        return sum(node.absent_count for node in nodes if node.is_up) / total if total else 1.0
-
-    def mean_weight(self, node: Node) -> float:
-        """How many running nodes the node stood for during the inject phase."""
-        return self._weight_s[node.number] / max(1, self.running_s[node.number])
 
     def end_inject_phase(self) -> None:
         self.usage.duration_s = self._second

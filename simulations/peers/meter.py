@@ -24,6 +24,7 @@ from ..engine.scopes import PRIVATE, SHARED
 from ..engine.write_tracker import TrackedWrite, WriteTracker
 from .invariants.guarantees import Guarantees
 from .link_meter import LinkMeter
+from .recovery_meter import RecoveryMeter
 from .world.nodes import Node
 from .world.simulation import World
 from .world.traffic import delta_ids_in
@@ -42,6 +43,8 @@ class Meter:
 
     def __init__(self, world: World, guarantees: Guarantees) -> None:
         self.tracker = WriteTracker(self._holders_of, self._cause_of)
+        self.tracker.weights = {node.number: node.weight for node in world.nodes}
+        self.recovery = RecoveryMeter(world, guarantees, self.tracker)
         self._world = world
         self._guarantees = guarantees
         self._revocations_us: dict[bytes, dict[int, int]] = {}
@@ -66,6 +69,7 @@ class Meter:
         """Must be called after each virtual second, until `stop_traffic`."""
         if self._links:
             self._links.end_second()
+            self.recovery.check_membership()
 
     def end(self) -> None:
         self._last = self._totals()
@@ -76,6 +80,7 @@ class Meter:
         """Ends the measurement of peaks, which continues while the nodes converge."""
         if self._links:
             self._links.stop()
+            self.recovery.check_membership()
 
     def missed_write(self, node: Node, namespace: str) -> None:
         """Counts a write that a user could not send, because the node is down."""
@@ -107,14 +112,15 @@ class Meter:
             signatures_made_per_node=self._by_name(first.signed, last.signed),
             signatures_verified_per_node=self._by_name(first.verified, last.verified),
             samples={
-                _name_of(node): NodeSample(
-                    self._links.mean_weight(node), self._links.running_s[node.number]
-                )
+                _name_of(node): NodeSample(node.weight, self._links.running_s[node.number])
                 for node in self._world.nodes
             },
             links=self._links.usage,
             congestion=self._links.congestion(),
             catch_ups=self.tracker.catch_ups(first.at_us),
+            recoveries=self.recovery.recoveries(first.at_us),
+            false_death_count=self.recovery.false_death_count,
+            is_sampled=any(node.counterpart is not None for node in self._world.nodes),
             copies_per_delivery=self._copies_per_delivery(),
         )
 
@@ -201,6 +207,8 @@ class Meter:
 
     def told(self, node: Node, news: ev.Effect) -> None:
         """See `Watcher`."""
+        if isinstance(news, ev.MemberNews):
+            self.recovery.member_changed(node, news)
 
     def failed(self, node: Node, event: ev.Event, error: Exception) -> None:
         """See `Watcher`."""

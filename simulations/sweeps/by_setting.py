@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -9,7 +10,8 @@ from typing import Any, Final
 
 from ..engine.measurement_text import sample_text
 from ..engine.runs.figures import Figure, Record, busiest_nodes, by_topic, figures_in
-from ..engine.runs.statistics import number, percentile
+from ..engine.runs.rows import converged_us_of
+from ..engine.runs.statistics import Interval, number, percentile, rounded
 
 COLUMNS: Final = (
     *("seeds", "failed", "converged p50 s", "converged max s"),
@@ -18,7 +20,8 @@ COLUMNS: Final = (
 SIDE_BY_SIDE_MAX: Final = 4
 """Up to this many combinations are the columns of one table."""
 COMPARED: Final = (
-    *("writes_refused", "never_delivered", "delivery_p99_ms", "catch_up_max_s", "converged_s"),
+    *("writes_refused", "never_delivered", "delivery_to_most_p50_ms", "delivery_max_ms"),
+    *("catch_up_p50_s", "catch_up_max_s", "false_deaths", "converged_s"),
     *("mean_sent_per_s", "peak_sent_per_s"),
 )
 """The figures by which a summary compares the combinations."""
@@ -55,8 +58,8 @@ class SettingSummary:
             self.failed.add(seed)
         if row.get("turn"):
             return
-        if row["converged_us"] is not None:
-            self._converged_us.append(row["converged_us"])
+        if (converged_us := converged_us_of(row)) is not None:
+            self._converged_us.append(converged_us)
         self._cpu_s.append(row["cpu_s"])
         self.sample = sample_text(row.get("shape", {}))
         if row.get("traffic"):
@@ -81,9 +84,19 @@ class SettingSummary:
         value = figure.over(self.records.values())
         if value is None:
             return "–"
+        value = self._supported(figure, value)
         text = value.text() if value.low < value.high else number(value.mean)
         is_partial = value.count < len(self.seeds)
         return f"{text} ({value.count} of {len(self.seeds)} seeds)" if is_partial else text
+
+    def _supported(self, figure: Figure, value: Interval) -> Interval:
+        """Rounds a percentile to the digits that its samples support."""
+        errors = [error for x in self.records.values() if (error := figure.error_of(x)) is not None]
+        if not errors:
+            return value
+        error = math.hypot(*errors) / len(errors)
+        mean, low, high = (rounded(each, error) for each in (value.mean, value.low, value.high))
+        return Interval(mean, low, high, value.count)
 
     def figure_lines(self, figures: Iterable[Figure]) -> list[list[str]]:
         """A table with a heading row, a line for each figure, and the busiest nodes."""

@@ -68,7 +68,7 @@ def running_count(scenario: Scenario) -> int:
     cell_size = _cell_size(world)
     private_count = len(world.orgs) if scenario.users.shared_percent < 100 else 0
     absent_count = max(0, cell_size - SEATS - private_count)
-    return world.nodes - world.partial_cell_count * absent_count
+    return world.nodes - (world.clusters * world.cells - _whole_cell_count(scenario)) * absent_count
 
 
 def contact_count(scenario: Scenario, level: str) -> int:
@@ -76,10 +76,21 @@ def contact_count(scenario: Scenario, level: str) -> int:
     world = scenario.world
     cell_size = _cell_size(world)
     if world.partial_cell_count:
-        whole_count = world.whole_cells * cell_size
+        whole_count = _whole_cell_count(scenario) * cell_size
         ring_size = SEATS * world.cells + REMOTE_CONTACT_COUNT
         return ring_size + whole_count * cell_size // running_count(scenario)
     return min(world.nodes, cell_size + (DHT_CONTACT_COUNT if level == "peers" else 0))
+
+
+def _whole_cell_count(scenario: Scenario) -> int:
+    """Each region with a fault or a link speed of its own is a further kind of cell."""
+    world = scenario.world
+    named = {event.region for event in scenario.events if event.region}
+    named.update(region for region, _ in scenario.region_links)
+    drawn_count = sum(name.startswith("region") for name, share in scenario.faults if share)
+    kind_count = min(len(world.regions), 1 + len(named) + drawn_count)
+    cell_count = world.clusters * world.cells
+    return min(cell_count, world.whole_cells * kind_count or cell_count)
 
 
 def _cell_size(world: WorldConfig) -> int:
@@ -120,7 +131,7 @@ def _alternative(scenario: Scenario, room: int) -> str:
         keys = ("level", "clusters", "cells", "whole_cells")
         changed = (key for key in keys if getattr(sampled.world, key) != getattr(world, key))
         options = " ".join(f"--set {key}={getattr(sampled.world, key)}" for key in changed)
-        return f"run one cell whole, and only the super-peers of the others: {options}"
+        return f"run one cell of each kind whole, and only the super-peers of the others: {options}"
     if PROCESS_BYTES + _network_bytes(sampled, "fleet") <= room and world.whole_cells <= 1:
         return (
             "every node stores each write: use fewer or smaller writes, or a shorter "

@@ -108,7 +108,7 @@ class WorldConfig:
     cells: int = 1
     """Cells per cluster. Each cell gets one node from every zone before the next cell gets any."""
     whole_cells: int = 0
-    """If above 0, a fleet runs this many cells whole, and only a few nodes of each other cell."""
+    """If above 0, a fleet runs this many cells of each kind whole, and a few nodes of the rest."""
     network: str = "internet"
     """Which presets the peers use: `lan` or `internet`."""
     loss: float = 0.0
@@ -180,7 +180,7 @@ class WorldConfig:
 
     @property
     def partial_cell_count(self) -> int:
-        """The cells of which only some nodes run."""
+        """The most cells of which only some nodes run. Each further kind of cell lowers it."""
         return max(0, self.clusters * self.cells - self.whole_cells) if self.whole_cells else 0
 
     def _check_org_sizes(self) -> None:

@@ -21,7 +21,7 @@ from hive.errors import ConfigError
 from ..engine.runs.dask_pool import DaskPool
 from ..engine.runs.pool import Died, Pool
 from ..engine.runs.provenance import build, origin
-from ..engine.runs.rows import drop_torn_line
+from ..engine.runs.rows import converged_us_of, drop_torn_line
 from ..engine.runs.statistics import percentile
 from ..nodes.features import FAULTS, LONG_SWEEP_RUN_COUNT, OTHER_FAULTS, missing_pairs
 from ..nodes.script import SHARING_VERBS
@@ -187,8 +187,8 @@ class Summary:
         ):
             for name, count in theirs.items():
                 mine[name] = mine.get(name, 0) + count
-        if row["converged_us"] is not None:
-            self.converged_us.append(row["converged_us"])
+        if (converged_us := converged_us_of(row)) is not None:
+            self.converged_us.append(converged_us)
         if row.get("shape") and not row["turn"]:
             self.shapes.append(row["shape"])
         if row["violations"]:

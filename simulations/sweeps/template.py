@@ -55,9 +55,10 @@ COMMENTS: Final[dict[str, str]] = {
     "world.clusters": "Clusters in total; at least one per region.",
     "world.zones": "Zones per cluster.",
     "world.cells": "Cells per cluster.",
-    "world.whole_cells": "If above 0, a fleet runs only this many cells whole. Of the others it "
-    "runs the super-peers and a few further nodes, and scales the figures up. Faults must then hit "
-    "whole regions.",
+    "world.whole_cells": "If above 0, a fleet runs only this many cells whole in each region that "
+    "has a fault or its own link speed, and as many elsewhere. Of the others it runs the "
+    "super-peers and a few further nodes, and scales the figures up. Faults must then hit whole "
+    "regions.",
     "world.network": 'Timing preset: "internet" or "lan".',
     "world.loss": "Fraction of packets lost throughout the run, even after the faults end.",
     "world.link_mbit_s": "The speed of each node's link in each direction, in Mbit/s. All of the "

@@ -39,7 +39,7 @@ from ..engine.topology import (
     matrix_of_round_trips,
 )
 from ..fleet.carrying import Plan, with_whole_cells
-from ..fleet.sample import PlannedNode, partial_cells, require_cell_sizes
+from ..fleet.sample import PlannedNode, kinds_of_cells, require_cell_sizes
 from ..fleet.world import CLUSTER_FORMING_US, FleetWorld
 from ..nodes.captures.generator import draw_capture_script
 from ..nodes.coordination.faults import draw_fault_script
@@ -289,7 +289,8 @@ def require_runnable_cells(scenario: Scenario, seed: int, faults: Sequence[Fault
     placed = places(world, _key(seed), topology_of(scenario, seed))
     require_cell_sizes(placed)
     if world.partial_cell_count:
-        partial_cells(placed, world.whole_cells, faults)
+        speeds = [scenario.link_mbit_s_in(world.regions[place.region]) for place in placed]
+        kinds_of_cells(placed, speeds, world.whole_cells, faults)
 
 
 def fault_scope(scenario: Scenario, seed: int) -> FaultScope:
@@ -580,6 +581,7 @@ class Trial:
             if self._active.pop(number, None) is not None:
                 fault.end(self.world)
                 self.promises.ended(fault)
+                self.meter.recovery.fault_ended(fault)
 
         return end
 
@@ -613,14 +615,12 @@ class Trial:
 
     def _nodes_run(self) -> dict[str, int]:
         """What was run, if the scenario leaves nodes out."""
-        settings = self.case.scenario.world
-        if not settings.partial_cell_count:
+        nodes = self.world.nodes
+        partial = {x.identity.record.record.cell for x in nodes if x.counterpart is not None}
+        if not partial:
             return {}
-        return {
-            "nodes_run": len(self.world.nodes),
-            "cells": len({node.identity.record.record.cell for node in self.world.nodes}),
-            "whole_cells": settings.whole_cells,
-        }
+        cells = {node.identity.record.record.cell for node in nodes}
+        return {"nodes_run": len(nodes), "cells": len(cells), "whole_cells": len(cells - partial)}
 
     def _outcome(self, converged_us: int | None, cpu_s: float) -> Outcome:
         world = self.world
@@ -688,6 +688,7 @@ def _plan_of(case: Case, federation: Federation) -> Plan:
             region=settings.regions[place.region],
             place=place,
             is_issuer=number < len(settings.orgs),
+            link_mbit_s=case.scenario.link_mbit_s_in(settings.regions[place.region]),
         )
         for number, place in enumerate(places(settings, key, topology_of(case.scenario, case.seed)))
     ]
@@ -719,9 +720,8 @@ def _build(
     )
     for planned in nodes:
         added = world.add(_identity_of(planned), planned.place)
-        world.shaper.limit(added.number, scenario.link_mbit_s_in(planned.region))
+        world.shaper.limit(added.number, planned.link_mbit_s)
         added.weight = planned.weight
-        added.absent_count = planned.absent_count
         added.counterpart = planned.counterpart
         added.frame_cost_us = settings.frame_cost_us
         added.delta_cost_us = settings.delta_cost_us

@@ -37,16 +37,24 @@ class Figure:
         value = record.get(name, 0 if parents in (_BY_REASON, _BY_CAUSE) else None)
         return None if value is None else float(value)
 
+    def error_of(self, record: Record) -> float | None:
+        """Its standard error within one run, if it is a percentile."""
+        rank, _, unit = self.path[-1].rpartition("_")
+        if rank not in ("p50", "p90", "p99"):
+            return None
+        return replace(self, path=(*self.path[:-1], f"{rank}_error_{unit}")).of(record)
+
     def over(self, records: Iterable[Record]) -> Interval | None:
         """Its mean over the runs that measured it, or None if none did."""
         values = [value for record in records if (value := self.of(record)) is not None]
         return interval(values).within(0) if values else None
 
 
-def _times(name: str, *path: str) -> tuple[Figure, ...]:
+def _times(name: str, *path: str, unit: str = "ms") -> tuple[Figure, ...]:
+    key = name.replace(" ", "_").replace("-", "_")
     return tuple(
-        Figure(f"{name.replace(' ', '_')}_{rank}_ms", f"{name} {rank} ms", (*path, f"{rank}_ms"))
-        for rank in ("p50", "p99")
+        Figure(f"{key}_{rank}_{unit}", f"{name} {rank} {unit}", (*path, f"{rank}_{unit}"))
+        for rank in ("p50", "p90", "p99", "max")
     )
 
 
@@ -73,7 +81,7 @@ def _link(role: str) -> tuple[Figure, ...]:
 
 def _scope(scope: str) -> tuple[Figure, ...]:
     refused = Figure(f"{scope}_refused", f"{scope} refused", (scope, "writes", "refused"))
-    return refused, *_times(scope, scope, "delivery")
+    return refused, *_times(scope, scope, "delivery")[:3]
 
 
 def _details(*figures: Figure) -> tuple[Figure, ...]:
@@ -87,9 +95,12 @@ ACCEPTED: Final = Figure("writes_accepted", "writes accepted", ("writes", "accep
 _WRITES: Final = (ACCEPTED, Figure("writes_refused", "writes refused", ("writes", "refused")))
 _OTHER_TOPICS: Final = (
     (
+        *_times("delivery to most", "delivery_to_most")[:2],
         *_times("delivery", "delivery"),
         NEVER_DELIVERED,
-        Figure("catch_up_max_s", "catch-up s", ("catch_up", "max_s")),
+        *_times("catch-up", "catch_up", unit="s"),
+        Figure("catch_up_unfinished", "never caught up", ("catch_up", "unfinished")),
+        Figure("false_deaths", "false deaths", ("false_deaths",)),
         Figure("converged_s", "converged s", ("converged_s",)),
         Figure(
             "busiest_link_percent", "busiest link, % used", ("congestion", "busiest_link_percent")
@@ -159,5 +170,5 @@ def busiest_nodes(record: Record) -> dict[str, str]:
     return {
         key.removesuffix("_per_node"): rates["busiest"]
         for key, rates in record.items()
-        if key.endswith("_per_node")
+        if key.endswith("_per_node") and "busiest" in rates
     }

@@ -253,8 +253,8 @@ def _of_sweep(row: Mapping[str, Any]) -> Result:
             "violations": float(len(row["violations"])),
             **values_of(row.get("measurements", {})),
         }
-        if row["converged_us"] is not None:
-            figures["converged_s"] = row["converged_us"] / 1e6
+        if (converged_us := converged_us_of(row)) is not None:
+            figures["converged_s"] = converged_us / 1e6
     return Result(
         experiment=SWEEP,
         settings=settings,
@@ -264,6 +264,14 @@ def _of_sweep(row: Mapping[str, Any]) -> Result:
         origin=dict(row.get("origin", {})),
         plain=dict(row),
     )
+
+
+def converged_us_of(row: Mapping[str, Any]) -> int | None:
+    """A sweep row's time to converge. Rows of earlier releases have no measurements."""
+    if "measurements" not in row:
+        return None if row["converged_us"] is None else int(row["converged_us"])
+    converged_s = row["measurements"].get("converged_s")
+    return None if converged_s is None else round(converged_s * 1e6)
 
 
 def origins(rows: Sequence[Result]) -> list[str]:

@@ -150,3 +150,12 @@ def number(value: float) -> str:
     if abs(value) >= 100:
         return f"{value:,.0f}"
     return f"{value:.3g}"
+
+
+def rounded(value: float, error: float) -> float:
+    """Rounds to the first digit of the error, keeping one to three significant digits."""
+    if value <= 0:
+        return value
+    first = math.floor(math.log10(value))
+    last = math.floor(math.log10(error)) if error > 0 else first - 2
+    return round(value, -min(first, max(first - 2, last)))

@@ -443,6 +443,11 @@ class Guarantees:
         unhealed = (each.text for each in self._rollbacks.comparisons() if not each.holds)
         return self._convergence.obstacle() or next(unhealed, "")
 
+    def agree_on_members(self) -> bool:
+        """Whether all honest nodes are running, and see their cells and rings alive."""
+        are_up = all(node.is_up for node in self.honest)
+        return are_up and all(each.holds for each in self._convergence.members())
+
     def unequal_replicas(self) -> str:
         """Like `unconverged`, but only about the stored data."""
         compared = (*self._convergence.replicas(), *self._convergence.bodies())

@@ -109,9 +109,7 @@ class Node:
     versions: Versions = OWN
     may_author: bool = True
     weight: float = 1.0
-    """How many nodes this one stands for in the means of a run. Peaks cover every node."""
-    absent_count: float = 0.0
-    """Its share of its cell's absent members, which count as stopped while it is."""
+    """How many nodes this one stands for in the figures of a run."""
     counterpart: int | None = None
     """If most of its cell is absent, the node whose traffic within a cell counts as its own."""
     troubles: list[ActiveFault] = field(default_factory=list)

@@ -26,9 +26,9 @@ def links(results: Results) -> Section:
     undrawn = len(rows) - TIMELINES_MAX
     by_role = [[_label(row), *line] for row in rows for line in link_rows(_of(row)["links"])]
     tables = [Table(["run", "role (kB/s)", *LINK_HEADINGS], by_role)]
-    if restarted := [row for row in rows if "catch_up" in _of(row)]:
-        lines = [[_label(row), catch_up_text(_of(row)["catch_up"])] for row in restarted]
-        tables.append(Table(["run", "time to catch up after a restart"], lines))
+    if recovered := [row for row in rows if "catch_up" in _of(row)]:
+        lines = [[_label(row), catch_up_text(_of(row)["catch_up"])] for row in recovered]
+        tables.append(Table(["run", "time to catch up after a fault"], lines))
     return Section(
         title="Links",
         about="What a running node sends and receives. A mean covers the inject phase. A peak is "
@@ -36,7 +36,9 @@ def links(results: Results) -> Section:
         "settings shows its seed with the highest peak.",
         command=SWEEP_COMMAND,
         used=rows,
-        headline=f"The highest peak of a node was {kilobytes(highest)} kB/s.",
+        headline=f"The highest peak of a node was {kilobytes(highest)} kB/s."
+        if highest
+        else "Peaks need a run of every node.",
         plots=[
             stacked_svg([draw(row, direction) for direction in DIRECTIONS])
             for row in rows[:TIMELINES_MAX]
@@ -58,7 +60,9 @@ def _busiest_run(group: Group) -> Result | None:
 
 
 def _peak(row: Result) -> float:
-    return float(max(_of(row)["links"][ALL][direction]["peak_per_s"] for direction in DIRECTIONS))
+    """0 if the run left its peaks out."""
+    usage = _of(row)["links"][ALL]
+    return float(max(usage[direction].get("peak_per_s", 0) for direction in DIRECTIONS))
 
 
 def _label(row: Result) -> str:

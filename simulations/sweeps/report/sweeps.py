@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import cycle, product
 from typing import Final
 
 from hive.batches import batched
@@ -18,15 +20,24 @@ from ..by_setting import (
     slow_link_notes,
 )
 from .pages import Section, Table, counted
-from .plots import COLOURS, ERROR_BARS, Chart, Series, plots_of
+from .plots import COLOURS, ERROR_BARS, Chart, Series, plots_of, stacked_svg
 from .sweep_groups import Group, groups_of, is_number
+
+Lines = dict[str, list[tuple[float, Group]]]
+"""By a line's name, its groups with their positions on the x axis."""
 
 SWEEP_COMMAND: Final = "hive simulate sweep correctness --seeds 0:200 --to DIR"
 PLOTTED: Final = (
     *("writes_refused", "delivery_p50_ms", "delivery_p99_ms", "never_delivered", "converged_s"),
-    *("catch_up_max_s", "node_bytes_per_s", "busiest_bytes_per_s"),
+    *("delivery_max_ms", "catch_up_max_s", "node_bytes_per_s", "busiest_bytes_per_s"),
     *("peak_sent_per_s", "peak_received_per_s", "node_signatures_verified_per_s"),
 )
+LINK_PANELS: Final = {
+    "Catch-up, s": ("catch_up_p50_s", "catch_up_p90_s", "catch_up_max_s"),
+    "Delivery, ms": ("delivery_to_most_p50_ms", "delivery_to_most_p90_ms", "delivery_max_ms"),
+    "False deaths": ("false_deaths",),
+}
+"""The parts of the plot against the link speed, and the figures in each."""
 
 
 def sweeps(results: Results) -> Section:
@@ -43,12 +54,12 @@ def sweeps(results: Results) -> Section:
         findings += [*slow_link_notes(summaries), *sample_notes(summaries)]
         if compared := comparison(summaries):
             findings.append(f"In {grid[0].scenario}: {'; '.join(compared)}.")
-        plots += plots_of(*_charts(grid))
+        plots += _plots(grid)
     return Section(
         title="Sweeps",
         about="Results for each scenario and combination of settings. Delivery is the time until "
-        "the last holder has a write. Convergence is timed from the end of the faults. Traffic is "
-        "the total of the nodes that were run; signed and verified count signatures.",
+        "the last holder has a write. Catch-up and convergence are timed from the end of a fault. "
+        "Traffic is the total of the nodes that were run; signed and verified count signatures.",
         command=SWEEP_COMMAND,
         used=[row for group in groups for row in group.rows],
         headline=" ".join(findings),
@@ -66,34 +77,59 @@ def _grids(groups: Sequence[Group]) -> list[list[Group]]:
     return list(grids.values())
 
 
-def _charts(grid: Sequence[Group]) -> Iterator[Chart]:
+def _plots(grid: Sequence[Group]) -> list[str]:
     """The last setting that varies is on the x axis. Each combination of the others is a line."""
     varied = [key for key in grid[0].settings if len({each.settings[key] for each in grid}) > 1]
     if not varied:
-        return
+        return []
     *others, x_key = varied
     values = list(dict.fromkeys(group.settings[x_key] for group in grid))
     categories = [] if all(map(is_number, values)) else values
-    lines: dict[str, list[tuple[float, Group]]] = {}
+    lines: Lines = {}
     for group in grid:
         name = ", ".join(f"{key} {group.settings[key]}" for key in others)
         value = group.settings[x_key]
         x = categories.index(value) if categories else float(value)
         lines.setdefault(name, []).append((x, group))
-    for figure in figures_in(records_of(group.summary for group in grid)):
+    figures = figures_in(records_of(group.summary for group in grid))
+    axes = Chart(
+        title=grid[0].scenario, x_label=x_key, y_label="", series=(), categories=categories
+    )
+    plots = plots_of(*_charts(axes, figures, lines))
+    if "link_mbit_s" in x_key and (panels := list(_link_panels(axes, figures, lines))):
+        plots.insert(0, stacked_svg(panels))
+    return plots
+
+
+def _charts(axes: Chart, figures: Sequence[Figure], lines: Lines) -> Iterator[Chart]:
+    for figure in figures:
         if figure.key not in PLOTTED:
             continue
         series = [_series(figure, name, lines[name], colour) for colour, name in enumerate(lines)]
+        title = f"{axes.title}: {figure.heading}"
         for batch in batched(series, len(COLOURS)):
-            yield Chart(
-                title=f"{grid[0].scenario}: {figure.heading}",
-                x_label=x_key,
-                y_label="mean over seeds, with 95% interval"
-                if any(s.band for s in series)
-                else "one seed",
-                series=batch,
-                categories=categories,
+            yield replace(axes, title=title, y_label=_y_label(series), series=batch)
+
+
+def _link_panels(axes: Chart, figures: Sequence[Figure], lines: Lines) -> Iterator[Chart]:
+    for title, keys in LINK_PANELS.items():
+        pairs = product((figure for figure in figures if figure.key in keys), lines)
+        series = [
+            _series(figure, ", ".join(filter(None, (figure.heading, name))), lines[name], colour)
+            for colour, (figure, name) in zip(cycle(range(len(COLOURS))), pairs)
+        ]
+        if series:
+            yield replace(
+                axes,
+                title=f"{axes.title}, by link speed: {title}",
+                y_label=_y_label(series),
+                series=series,
+                is_x_log=not axes.categories,
             )
+
+
+def _y_label(series: Sequence[Series]) -> str:
+    return "mean over seeds, with 95% interval" if any(x.band for x in series) else "one seed"
 
 
 def _series(figure: Figure, name: str, line: Sequence[tuple[float, Group]], colour: int) -> Series:

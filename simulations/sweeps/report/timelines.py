@@ -109,7 +109,7 @@ def _svg(timeline: _Timeline) -> str:
         is_y_log=True,
         x_max=end_s,
     )
-    return stacked_svg([writes, delivery] if delivery.series[0].points else [writes])
+    return stacked_svg([writes, delivery] if any(x.points for x in delivery.series) else [writes])
 
 
 def _writes(timeline: _Timeline) -> list[Series]:

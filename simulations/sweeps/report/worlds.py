@@ -87,7 +87,7 @@ def _course(
     ]
     columns = {
         "converged_s": "seconds to converge after healing",
-        "delivery_p99_ms": "delivery p99 ms",
+        "delivery_max_ms": "slowest delivery ms",
         "writes_refused": "writes refused",
         "violations": "violations",
         "stale share mean": "fraction of stale entries",

@@ -68,7 +68,7 @@ def test_a_fleet_catches_up_after_a_fault(event):
     figures = measured(outcome)
     assert outcome.faults
     if "partition" in event:
-        assert figures["delivery"]["max_ms"] > 10_000
+        assert figures["catch_up"]["timed"] == 4
     else:
         assert outcome.sometimes["restarted"]
 

@@ -30,6 +30,8 @@ writes = 40
 fault = "outage"
 region = "north"
 """
+WHOLE = ("cluster-0/cell-0", "cluster-1/cell-0")
+"""One cell in the lost region, and one outside."""
 
 
 def case(**settings):
@@ -67,32 +69,42 @@ def test_a_partial_cell_runs_its_super_peers_issuers_and_the_tops_of_private_tre
         expected = [*super_peers(cell), *(node for node in cell if node.identity.is_issuer)]
         if shared_percent < 100:
             expected += {x.identity.org: x for x in sorted(cell, key=lambda x: x.id)}.values()
-        assert names(running[name]) == names(cell if name == "cluster-1/cell-0" else expected)
+        assert names(running[name]) == names(cell if name in WHOLE else expected)
 
 
-@pytest.mark.parametrize("fault", ["outage", "partition"])
-@pytest.mark.parametrize(("whole_count", "lost_count"), [(4, 0), (5, 1)])
-def test_whole_cells_lie_outside_a_lost_region_first(fault, whole_count, lost_count):
-    settings = {"whole_cells": str(whole_count), "events.1.fault": fault, "shared_percent": "100"}
-    cells = cells_of(Trial(case(**settings))).values()
-    regions = [cell[0].identity.region for cell in cells if len(cell) == 12]
-    assert (len(regions), regions.count("north")) == (whole_count, lost_count)
+@pytest.mark.parametrize(
+    ("settings", "regions"),
+    [
+        ({}, ["north", "south"]),
+        ({"events.1.fault": "partition"}, ["north", "south"]),
+        ({"events.1.fault": "loss", "events.1.loss": "0.1"}, ["north", "south"]),
+        ({"events.1.region": "''"}, ["north"]),
+        ({"region_link_mbit_s.west": "1"}, ["north", "south", "west"]),
+        ({"whole_cells": "2"}, ["north", "north", "south", "west"]),
+    ],
+)
+def test_each_kind_of_cell_has_whole_ones(settings, regions):
+    cells = cells_of(Trial(case(**settings, shared_percent="100"))).values()
+    assert sorted(cell[0].identity.region for cell in cells if len(cell) == 12) == regions
 
 
-def test_the_nodes_that_run_stand_for_all():
+def test_the_nodes_that_run_stand_for_all_of_their_kind():
     trial = Trial(case())
-    nodes = trial.world.nodes
+    nodes, cells = trial.world.nodes, cells_of(trial)
+    lost = [node for node in nodes if node.identity.region == "north"]
     assert sum(node.weight for node in nodes) == pytest.approx(72)
-    whole_cell = cells_of(trial)["cluster-1/cell-0"]
-    elected = names(node for cell in cells_of(trial).values() for node in super_peers(cell))
+    assert sum(node.weight for node in lost) == pytest.approx(24)
+    in_whole = names(node for name in WHOLE for node in cells[name])
+    elected = names(node for cell in cells.values() for node in super_peers(cell))
     for node in nodes:
-        if node.identity.name in names(whole_cell):
+        if node.identity.name in in_whole:
             assert node.counterpart is None
             continue
         counterpart = nodes[node.counterpart].identity.name
         assert node.weight == 1
-        assert counterpart in names(whole_cell)
+        assert counterpart in in_whole
         assert (node.identity.name in elected) == (counterpart in elected)
+        assert (node.identity.name in names(lost)) == (counterpart in names(lost))
 
 
 def test_an_absent_agent_keeps_its_identity_and_writes_from_its_own_cell(whole):
@@ -133,7 +145,7 @@ def test_an_outage_stops_exactly_the_running_nodes_of_its_region():
         ({"events.1.per_hour": "1"}, r"event 1 \(outage\): it selects single nodes"),
         ({"events.1.fault": "replacement"}, r"event 1 \(replacement\)"),
         ({"events.1.fault": "revocation"}, r"event 1 \(revocation\)"),
-        ({"events.1.org": "bell"}, "of the 12 nodes of cluster-0/cell-0"),
+        ({"events.1.org": "bell"}, "of the 12 nodes of cluster-0/cell-1"),
     ],
 )
 def test_a_fault_of_single_nodes_is_refused_and_a_whole_run_takes_it(settings, reason):
@@ -161,8 +173,8 @@ def test_a_world_without_a_shortcut_is_refused(settings, said):
 def test_a_saved_case_returns_whole_and_is_refused_if_edited_to_need_an_absent_node():
     saved = case(shared_percent="100")
     assert parse_case(saved.to_json()) == saved
-    with pytest.raises(ConfigError, match="it hits 1 of the 12 nodes"):
-        parse_case(replace(saved, faults=saved.faults[-1:]).to_json())
+    with pytest.raises(ConfigError, match="it hits 11 of the 12 nodes"):
+        parse_case(replace(saved, faults=saved.faults[:-1]).to_json())
     absent = min(set(range(72)) - {int(name[5:]) for name in names(Trial(saved).world.nodes)})
     with pytest.raises(ConfigError, match=f"revocation at node {absent}, which is not run"):
         Trial(replace(saved, deeds=(Revoke(at_us=0, node=0, of=absent),)))
@@ -179,8 +191,8 @@ def test_root_holders_default_to_one_and_an_older_case_keeps_all():
 
 @pytest.mark.integration
 @pytest.mark.skipif(not FIVE_REGIONS.exists(), reason="../shared is absent")
-def test_ten_thousand_nodes_in_five_regions_need_about_five_hundred():
+def test_ten_thousand_nodes_in_five_regions_need_about_six_hundred():
     sizes = sorted(map(len, cells_of(Trial(case_of(load(str(FIVE_REGIONS)), 0))).values()))
     assert len(sizes) == 80
-    assert sizes[-1] > 120
-    assert sizes[-2] <= 6
+    assert sizes[-2] > 120
+    assert sizes[-3] <= 6

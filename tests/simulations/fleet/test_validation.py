@@ -1,9 +1,8 @@
-"""A small version of the manual's validation: `whole_cells` against the whole run."""
-
-from functools import cache
+"""Compares `whole_cells` with the whole run. The manual publishes the first test's figures."""
 
 import pytest
 
+from simulations.engine.runs.figures import values_of
 from simulations.sweeps.scenario import parse, with_settings
 from simulations.sweeps.trial import case_of, run
 
@@ -29,42 +28,61 @@ for_s = 44
 """
 
 
-def outcome_of(**settings):
-    return run(case_of(with_settings(parse(SCENARIO, "validation"), settings), 1))
+SMALL = """
+[world]
+level = "fleet"
+nodes = 40
+regions = ["a", "b"]
+clusters = 2
+cells = 2
+[phases]
+warm_s = 6
+inject_s = 16
+[users]
+writes = 40
+shared_percent = 100
+batch_count_max = 1
+memory_bytes = 8000
+forgets = 0
+recalls = 0
+[[events]]
+fault = "outage"
+region = "b"
+at_s = 4
+for_s = 12
+"""
 
 
-@cache
-def figures(whole_cells):
-    outcome = outcome_of(whole_cells=str(whole_cells))
-    assert outcome.violations == ()
-    return outcome.to_plain()["measurements"]
+def outcome_of(text=SCENARIO, **settings):
+    return run(case_of(with_settings(parse(text, "validation"), settings), 1))
 
 
-def test_the_shortcut_agrees_with_the_whole_run():
-    whole, short = figures(0), figures(1)
-    for scope in ("private", "shared"):
-        expected, found = whole[scope], short[scope]
-        refusals = [each["writes"]["refused_by_reason"] for each in (expected, found)]
-        assert refusals[1]["node_down"] == refusals[0]["node_down"] > 0
-        assert refusals[1]["not_fresh"] == pytest.approx(refusals[0]["not_fresh"], abs=1)
-        assert found["delivery"]["never_delivered"] == 0
-        p50_ms = expected["delivery"]["p50_ms"]
-        assert found["delivery"]["p50_ms"] == pytest.approx(p50_ms, rel=0.15)
-    assert short["converged_s"] == pytest.approx(whole["converged_s"], abs=5)
-    assert short["catch_up"]["max_s"] == pytest.approx(whole["catch_up"]["max_s"], abs=5)
-    assert short["links"]["all"]["nodes"] == pytest.approx(whole["links"]["all"]["nodes"])
-    for role in ("all", "cluster_super_peer"):
-        for direction in ("sent", "received"):
-            mean = whole["links"][role][direction]["mean_per_s"]
-            assert short["links"][role][direction]["mean_per_s"] == pytest.approx(mean, rel=0.25)
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {},
+        pytest.param(
+            {"events.1.fault": "partition", "link_mbit_s": "2"}, marks=pytest.mark.release
+        ),
+    ],
+)
+def test_every_figure_that_the_shortcut_prints_is_within_a_quarter_of_the_whole_run(settings):
+    outcomes = [outcome_of(SMALL, whole_cells=count, **settings) for count in "01"]
+    assert not any(outcome.violations for outcome in outcomes)
+    whole, short = (values_of(outcome.to_plain()["measurements"]) for outcome in outcomes)
+    assert short == pytest.approx({key: whole[key] for key in short}, rel=0.25)
+    assert short["writes_refused"] == whole["writes_refused"]
+    assert {"mean_sent_per_s", "mean_received_per_s"} <= set(short)
+    assert ("delivery_to_most_p50_ms" in short) == ("link_mbit_s" not in settings)
+    assert {"catch_up_p50_s", "converged_s", "peak_sent_per_s"} <= set(whole) - set(short)
 
 
 def test_a_seed_repeats_and_the_outcome_says_what_was_run():
     brief = {"warm_s": "5", "inject_s": "4", "events.1.at_s": "1", "events.1.for_s": "2"}
     first, second = (outcome_of(whole_cells="1", **brief) for _ in range(2))
     assert first.digest == second.digest
-    assert (first.shape["nodes"], first.shape["cells"], first.shape["whole_cells"]) == (48, 3, 1)
-    assert 16 + 2 * 3 <= first.shape["nodes_run"] <= 16 + 2 * 6
+    assert (first.shape["nodes"], first.shape["cells"], first.shape["whole_cells"]) == (48, 3, 2)
+    assert 2 * 16 + 3 <= first.shape["nodes_run"] <= 2 * 16 + 6
 
 
 def test_a_super_peer_of_a_partial_cell_receives_each_shared_write():

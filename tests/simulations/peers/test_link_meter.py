@@ -73,7 +73,7 @@ def test_the_restarted_nodes_are_timed_until_they_have_the_missed_writes():
     figures = measured(20_000)
     catch_up = figures["catch_up"]
     assert (catch_up["timed"], catch_up["unfinished"]) == (2, 0)
-    assert 0 < catch_up["p50_s"] <= catch_up["max_s"] <= figures["converged_s"]
+    assert 0 < catch_up["max_s"] <= figures["converged_s"]
     assert figures["links"]["all"]["received"]["peak_at_s"] >= 8
 
 

@@ -26,13 +26,14 @@ def event(**keys):
     return "[[events]]\n" + "".join(f"{key} = {json.dumps(x)}\n" for key, x in keys.items())
 
 
-def case_with(events, *writes):
+def case_with(events, *writes, inject_s=6):
     """Each write is a second of the inject phase and a node. Node 2 is alone in `ap`."""
     deeds = tuple(
         Remember(at_us=(6 + second) * SECOND_US, node=node, number=number)
         for number, (second, node) in enumerate(writes)
     )
-    return replace(case_of(parse(THREE + events, "test"), 0), deeds=deeds)
+    text = THREE.replace("inject_s = 6", f"inject_s = {inject_s}") + events
+    return replace(case_of(parse(text, "test"), 0), deeds=deeds)
 
 
 SCENARIO = with_settings(load("operations"), {"phases.inject_s": "4", "phases.converge_s": "20"})

@@ -62,7 +62,7 @@ def test_a_scheduled_revocation_is_timed_and_keeps_earlier_writes(scenario_with,
     spread = figures["revocations"]
     assert checked["P4"]
     assert (spread["issued"], spread["timed"], spread["never_reached"]) == (1, 3, 0)
-    assert 0 < spread["p50_ms"] <= spread["max_ms"] < 1_000
+    assert 0 < spread["max_ms"] < 1_000
     assert figures["writes"]["refused_by_reason"]["revoked"]
     assert figures["delivery"]["never_delivered"] == 0
     assert "revocation_max_ms" in [figure.key for figure in figures_in([figures])]

@@ -53,7 +53,7 @@ def test_whole_nodes_measure_everything_but_signatures():
     data = report.measurements.to_plain()
     assert (data["writes"]["accepted"], data["writes"]["refused"]) == (1, 1)
     elapsed_ms = times_ms[1] - times_ms[0] + 1
-    assert 200 < data["delivery"]["p50_ms"] <= 220
+    assert 200 < data["delivery"]["max_ms"] <= 220
     assert 0 < data["converged_s"] * 1_000 <= elapsed_ms
     assert data["bytes_per_node"]["mean_per_s"] > 0
     assert not any("signatures" in key for key in data)

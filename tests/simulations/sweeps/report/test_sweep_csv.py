@@ -15,10 +15,10 @@ def test_the_csv_has_intervals_over_seeds_without_repeats(tmp_path):
     rows = [row(0, delivered(10), refused()), row(1, delivered(11)), row(2, delivered(12))]
     made = reported(tmp_path, *rows, row(0, delivered(99), turn=1), dead)
     figures = {each["figure"]: each for each in lines_of(tmp_path / "report.csv")}
-    p99 = figures["delivery_p99_ms"]
-    bounds = [float(p99[key]) for key in ("low", "mean", "high")]
+    slowest = figures["delivery_max_ms"]
+    bounds = [float(slowest[key]) for key in ("low", "mean", "high")]
     assert bounds == pytest.approx([8.516, 11, 13.484], abs=0.001)
-    assert (p99["seeds"], p99["failed_seeds"]) == ("3", "1")
+    assert (slowest["seeds"], slowest["failed_seeds"]) == ("3", "1")
     assert float(figures["refused_stale"]["mean"]) == pytest.approx(1 / 3)
     assert "11 [8.52, 13.5] (3 of 4 seeds)" in made.markdown
     runs = lines_of(tmp_path / "report-runs.csv")

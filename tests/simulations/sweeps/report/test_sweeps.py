@@ -69,7 +69,7 @@ def test_a_grid_is_plotted_against_its_last_setting_in_any_order_of_rows(tmp_pat
         for seed in range(3)
     ]
     assert reported(tmp_path, *rows).plots == reported(tmp_path, *reversed(rows)).plots
-    svg = plot(tmp_path, "mine-delivery-p99-ms")
+    svg = plot(tmp_path, "mine-delivery-max-ms")
     assert texts_of(svg) >= {"nodes", "fanout 2", "fanout 4"}
     line, _ = svg.iterfind(".//{*}polyline")
     xs = [float(point.split(",")[0]) for point in line.get("points").split()]
@@ -80,9 +80,9 @@ def test_a_grid_is_plotted_against_its_last_setting_in_any_order_of_rows(tmp_pat
 def test_runs_of_an_edited_scenario_share_no_plot_with_earlier_ones(tmp_path):
     one, other = (row(0, delivered(5), settings={"network": name}) for name in ("lan", "internet"))
     reported(tmp_path, one, other)
-    assert texts_of(plot(tmp_path, "mine-delivery-p99-ms")) >= {"lan", "internet"}
+    assert texts_of(plot(tmp_path, "mine-delivery-max-ms")) >= {"lan", "internet"}
     reported(tmp_path, one, {**other, "version": "edited"})
-    assert not list(tmp_path.glob("report-plots/*p99*"))
+    assert not list(tmp_path.glob("report-plots/*delivery*"))
 
 
 def test_names_stay_text_in_every_file(tmp_path):
@@ -99,7 +99,7 @@ def test_compare_notices_slower_delivery(tmp_path):
         reported(tmp_path, *(row(seed, delivered(ms + seed)) for seed in range(3)))
         return read(tmp_path)
 
-    assert "delivery_p99_ms" in [each.figure for each in compare(results(10), results(50)).moved]
+    assert "delivery_max_ms" in [each.figure for each in compare(results(10), results(50)).moved]
 
 
 def test_progress_advances_during_a_run_and_adds_up_to_one(tiny):
@@ -110,3 +110,16 @@ def test_progress_advances_during_a_run_and_adds_up_to_one(tiny):
     assert steps == pytest.approx([0.2] * 5, abs=0.002)
     progress.finished(finished)
     assert sum(steps) == 1
+
+
+def test_a_sweep_of_link_speeds_has_one_plot_of_catch_up_delivery_and_false_deaths(tmp_path):
+    def run_at(mbit_s, seed):
+        made = row(seed, delivered(80 // mbit_s + seed), settings={"link_mbit_s": str(mbit_s)})
+        catch_up = {"timed": 1, "unfinished": 0, "max_s": 16 / mbit_s + seed}
+        made["measurements"] |= {"catch_up": catch_up, "false_deaths": int(mbit_s == 1)}
+        return made
+
+    made = reported(tmp_path, *(run_at(x, seed) for x in (1, 2, 8, 50) for seed in range(2)))
+    svg = plot(tmp_path, "mine-by-link-speed-catch-up-s")
+    assert texts_of(svg) >= {"catch-up max s", "delivery max ms", "false deaths", "link_mbit_s"}
+    assert "| catch-up max s | 16.5 [10.1, 22.9] | 8.5 [2.15, 14.9] |" in made.markdown
