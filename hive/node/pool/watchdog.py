@@ -66,6 +66,10 @@ class Watchdog:
         """Why this node is failing; empty if it is not."""
         channel.listen(DiskTrouble, self._note_trouble)
 
+    @property
+    def is_slow(self) -> bool:
+        return trio.current_time() < self._slow_until_s
+
     def must_step_aside(self) -> bool:
         """True shortly before the node is sidelined, so that new writes wait for its successor."""
         return bool(self.failure) and self._membership.is_replaceable(now_us())
@@ -122,7 +126,7 @@ class Watchdog:
         membership = self._membership
         if trio.current_time() >= self._failing_until_s:
             self.failure = ""
-        is_slow = trio.current_time() < self._slow_until_s
+        is_slow = self.is_slow
         self._slow_beat_count = self._slow_beat_count + 1 if is_slow else 0
         is_sidelined = self._slow_beat_count > SLOW_BEAT_COUNT and self.must_step_aside()
         if is_sidelined != membership.is_sidelined:

@@ -25,6 +25,7 @@ import trio
 
 from hive.errors import HiveError
 from hive.node.concurrency.waiting import until
+from hive.node.pool.watchdog import STAYS_SLOW_S
 from hive.node.standbys.remote import PULL_INTERVAL_S
 
 from ..script import FOUNDER, RESTRICTED
@@ -259,12 +260,17 @@ class Guarantees:
         has_voters = victim != FOUNDER or deployment.has_voting_pool  # a policy needs its voters
         if self._session.has_residency and has_voters:
             namespaces.append(REGIONAL_APP)
+        # A disk that has just recovered still counts as a second fault.
+        others = (self._world.node(x).pool for x in self._running(deployment.pool) if x != victim)
+        extra_s = STAYS_SLOW_S if any(pool and pool.watchdog.is_slow for pool in others) else 0
         for namespace in namespaces:
             for node in self._running(deployment.issuers):
                 if node != victim and deployment.may_write(node, namespace):
-                    await self.check_writable(node, namespace)
+                    await self.check_writable(node, namespace, RESUME_S_MAX + extra_s)
 
-    async def check_writable(self, node: str, namespace: str = PRIVATE_APP) -> None:
+    async def check_writable(
+        self, node: str, namespace: str = PRIVATE_APP, within_s: float = RESUME_S_MAX
+    ) -> None:
         async def attempt() -> str:
             try:
                 await self._session.call(node, "remember", text="Resumed", namespace=namespace)
@@ -272,7 +278,7 @@ class Guarantees:
                 return str(error)
             return ""
 
-        problem = await retry(attempt, RESUME_S_MAX)
+        problem = await retry(attempt, within_s)
         promise = "C2" if self._deployment.pool else "H1"
         check = f"writes resume in ten seconds: {namespace}"
         self._session.expect(promise, node, check, problem, "")
