@@ -26,7 +26,7 @@ from tests.compatibility import release as releases
 from tests.support.cpu_times import CpuTimes
 from tests.support.forking import forking_python
 from tests.support.postgres.postgres_world import sql
-from tests.support.tiers import is_costly, is_release_case
+from tests.support.tiers import is_costly, is_release_test
 
 pytest_plugins = [
     "tests.support.node.fixtures",
@@ -84,7 +84,7 @@ def pytest_collection_modifyitems(items):
     for item in items:
         if is_costly(item.nodeid):
             item.add_marker(pytest.mark.integration)
-        if is_release_case(item.name):
+        if is_release_test(item.nodeid):
             item.add_marker(pytest.mark.release)
     items.sort(key=lambda item: item.nodeid.partition("::")[0] not in LONGEST_FILES)
 

@@ -196,6 +196,7 @@ def test_partners_behind_nats_get_each_others_receipts(namespaces, launcher, tmp
         assert bell.call("status")["peers"]["connected"] == 1
 
 
+@pytest.mark.release
 def test_join_says_how_far_its_catch_up_has_come(namespaces, launcher, tmp_path):
     with three_hosts(tmp_path, places(4), launcher) as made:
         founder, far = made["acme-1"], made.network.places[3]

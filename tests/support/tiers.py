@@ -9,6 +9,10 @@ COSTLY_FILE = Path(__file__).with_name("costly.json")
 COSTLY = json.loads(COSTLY_FILE.read_text("utf-8"))
 """By file, the tests that `assign_tiers.py` has moved to `integration`."""
 
+RELEASE_FILE = Path(__file__).with_name("release.json")
+RELEASE = json.loads(RELEASE_FILE.read_text("utf-8"))
+"""By file, the tests that `assign_release.py` has moved to `release`."""
+
 RELEASE_CASES = {
     "test_a_dead_worker_is_reported_once_and_the_others_continue": ["fall-DaskPool"],
     "test_a_federation_returns_after_every_record_has_expired": ["1", "2"],
@@ -93,6 +97,11 @@ def is_costly(test_id):
     path, _, name = test_id.partition("::")
     listed = COSTLY.get(path, ())
     return name in listed or name.partition("[")[0] in listed
+
+
+def is_release_test(test_id):
+    path, _, name = test_id.partition("::")
+    return name in RELEASE.get(path, ()) or is_release_case(name)
 
 
 def is_release_case(name):
