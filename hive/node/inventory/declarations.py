@@ -113,7 +113,7 @@ INVENTORY: Final = (
         retire=Retire.REFUSED,
     ),
     Item(
-        "The records of `hive subject erase` (cases), from which certificates are made",
+        "Subject cases: the records of `hive subject erase`, from which certificates are made",
         Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
