@@ -9,6 +9,7 @@ import json
 import sys
 from collections import defaultdict
 from itertools import accumulate
+from pathlib import Path
 
 from tests.compatibility.release import LAST_RELEASE
 from tests.support.assign_tiers import read_costs
@@ -16,7 +17,7 @@ from tests.support.tiers import RELEASE, RELEASE_FILE
 
 CASES_S_MAX = 2
 """A test with parameters keeps its cheapest cases up to this total, and at least one."""
-COST_S_MAX = 5
+COST_S_MAX = 3
 """A costlier test leaves, unless it is the cheapest of its file."""
 ALWAYS_IN_CI = (
     "tests/api/test_stored_text.py",
@@ -53,7 +54,9 @@ def main(paths):
             files[path][name] = cost_s
     listed = dict(RELEASE)
     for path, costs in files.items():
-        if moved := too_costly(costs):
+        # One test is charged for a fixture that the file shares, so moving it would save nothing.
+        has_shared_fixture = 'scope="module"' in Path(path).read_text("utf-8")
+        if not has_shared_fixture and (moved := too_costly(costs)):
             listed[path] = sorted({*listed.get(path, ()), *moved})
     RELEASE_FILE.write_text(json.dumps(listed, indent=1, sort_keys=True) + "\n", "utf-8")
 
