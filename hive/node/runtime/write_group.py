@@ -16,6 +16,9 @@ from hive.memory.deltas.delta import BATCH_COUNT_MAX
 from hive.node.concurrency.turns import CallQueue
 from hive.wire.clock import MILLISECOND_US
 
+BESIDE_READS_COUNT_MAX: Final = 16
+"""The size of a full group while agents read. All of a group's calls are answered in one pass of
+the event loop, and their clients' next requests arrive together. A read would wait for both."""
 NEXT_CALL_US: Final = 20 * MILLISECOND_US
 """How long a group waits for a write call that is about to start. That call may write nothing."""
 QUIET_US_PER_WRITE: Final = 2 * MILLISECOND_US
@@ -62,7 +65,8 @@ class WriteGroup:
             in_progress_count += self._calls.starting_write_count
         self.count += 1
         age_us = min(max(AGE_US_MIN, in_progress_count * AGE_US_PER_WRITE), AGE_US_MAX)
-        self._ends_at_us = now_us if self.count >= BATCH_COUNT_MAX else self._opened_at_us + age_us
+        count_max = BESIDE_READS_COUNT_MAX if self._calls.expects_reads else BATCH_COUNT_MAX
+        self._ends_at_us = now_us if self.count >= count_max else self._opened_at_us + age_us
         wait_us = max(quiet_us, NEXT_CALL_US if self._calls.starting_write_count else 0)
         was_due_us = self.due_us
         self.due_us = min(now_us + wait_us, self._ends_at_us)

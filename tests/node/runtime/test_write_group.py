@@ -10,7 +10,13 @@ import trio.testing
 from hive.errors import DeltaTooLarge, HiveError, Refused
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.node.network.links import Links
-from hive.node.runtime.write_group import AGE_US_MAX, AGE_US_MIN, NEXT_CALL_US, WriteGroup
+from hive.node.runtime.write_group import (
+    AGE_US_MAX,
+    AGE_US_MIN,
+    BESIDE_READS_COUNT_MAX,
+    NEXT_CALL_US,
+    WriteGroup,
+)
 from hive.protocol.messages import Deltas, Push, Records
 from hive.protocol.ports import PutDelta, PutRun
 from hive.wire.schema import label_of_untrusted
@@ -189,7 +195,7 @@ def test_a_lone_write_a_forget_and_a_read_do_not_wait_for_a_group(in_federation)
             ("forget", {"ids": [note["id"]]}, 600),
         ):
             async with trio.open_nursery() as nursery:
-                start_writes(nursery, world, {agent: {} for agent in AGENTS[1:]})
+                start_writes(nursery, world, {x: {} for x in AGENTS[1:BESIDE_READS_COUNT_MAX]})
                 await until_group_waits(world)
                 assert (await timed(operation, **arguments))[1] <= us_max, operation
 
@@ -254,7 +260,7 @@ def test_a_fault_in_a_group_loses_no_acknowledged_write_and_forks_no_log(
 
 
 def test_a_flood_of_calls_holds_a_group_open_only_for_a_bounded_time():
-    group = WriteGroup(SimpleNamespace(starting_write_count=10_000))
+    group = WriteGroup(SimpleNamespace(starting_write_count=10_000, expects_reads=False))
     assert group.add(0, quiet_us=0, in_progress_count=1)
     assert group.due_us == NEXT_CALL_US
     group.postpone(AGE_US_MIN - 1)
@@ -264,12 +270,13 @@ def test_a_flood_of_calls_holds_a_group_open_only_for_a_bounded_time():
     assert group.due_us == AGE_US_MAX
 
 
-def test_a_group_is_due_at_once_when_it_is_full_or_no_write_follows():
-    calls = SimpleNamespace(starting_write_count=1)
+@pytest.mark.parametrize(("expects_reads", "count"), [(False, 64), (True, BESIDE_READS_COUNT_MAX)])
+def test_a_group_is_due_at_once_when_it_is_full_or_no_write_follows(expects_reads, count):
+    calls = SimpleNamespace(starting_write_count=1, expects_reads=expects_reads)
     group = WriteGroup(calls)
-    wakes = [group.add(7, quiet_us=0, in_progress_count=64) for _ in range(64)]
+    wakes = [group.add(7, quiet_us=0, in_progress_count=64) for _ in range(count)]
     group.postpone(7)
-    assert (wakes, group.due_us) == ([True, *[False] * 62, True], 7)
+    assert (wakes, group.due_us) == ([True, *[False] * (count - 2), True], 7)
     group.close(7)
     group.add(8, quiet_us=0, in_progress_count=1)
     calls.starting_write_count = 0
