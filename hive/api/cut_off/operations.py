@@ -88,7 +88,7 @@ async def cut_off_list(
     count: Annotated[int, Range(1, LIST_COUNT_MAX)] = 100,
     cursor: Cursor = "",
 ) -> CutOffPage:
-    """List this organisation's cut-off entries and held edits, and those of expelled ones.
+    """List the cut-off entries and held edits of this organisation and of expelled ones.
 
     A revocation, a fork or a policy can cut an entry off. No other read returns it.
     """

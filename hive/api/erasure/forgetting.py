@@ -47,7 +47,8 @@ Links = Annotated[
     "links, you must choose.",
 ]
 HoldEdits = Annotated[
-    bool, "Keep concurrent edits for review. Set it if you chose the ids by their content."
+    bool,
+    "Keep concurrent edits for review. Set it if you chose the ids by text, tag, kind or metadata.",
 ]
 
 

@@ -71,7 +71,7 @@ async def import_updates(
 ) -> WrittenIds:
     """Apply several updates in one write, and return the ids of the new versions.
 
-    It stops before an item that needs more than a plain write, such as one that needs approval.
+    It may write only the first items. For example, it stops before one that needs approval.
     Pass that item to `update`, and then call again with the rest.
     """
     return await _edit_first(call, Kind.SUPERSEDE, items, _update)
@@ -83,7 +83,7 @@ async def import_invalidations(
 ) -> WrittenIds:
     """Invalidate several links in one write, and return the ids of the invalidations.
 
-    It stops before an item that needs more than a plain write, such as one that needs approval.
+    It may write only the first items. For example, it stops before one that needs approval.
     Pass that item to `kg_invalidate`, and then call again with the rest.
     """
     return await _edit_first(call, Kind.INVALIDATE, items, _invalidate)

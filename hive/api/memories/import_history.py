@@ -148,7 +148,10 @@ async def import_history(
         bool, "Leave out the records of imported rows, if `import_rows` can return them."
     ] = False,
 ) -> HistoryPage:
-    """Read what was imported into a namespace, without the digests of erased texts and terms."""
+    """Read what was imported into a namespace, without the digests of erased texts and terms.
+
+    `import_erased` looks those up.
+    """
     name = readable_namespace(call, namespace)
     call.disclose(name)
     is_first_page = not cursor
@@ -195,13 +198,13 @@ async def import_rows(
     sources: Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX)] = (),
     digests: Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX)] = (),
     until: Annotated[
-        str, Range(0, 1_024), "The last `cursor` that `import_history` returned."
+        str, Range(0, 1_024), "The last `cursor` that `import_history` returned with `outline`."
     ] = "",
     cursor: Cursor = "",
 ) -> RowsPage:
     """Read the records of imported rows that `import_history` leaves out with `outline`.
 
-    It returns the records of `sources`, and names the sources that have one of `digests`.
+    It returns the records of `sources`, and names the sources that may have one of `digests`.
     """
     name = readable_namespace(call, namespace)
     call.disclose(name)

@@ -34,8 +34,8 @@ VersionIds = Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX), "Full ids.
 Authors = Annotated[
     Sequence[str],
     Range(0, SUBSTRING_COUNT_MAX),
-    "The ids of other agents. Also list the copies of their memories that this organisation has "
-    "signed again, as after a move.",
+    "The inceptions (permanent ids) of other agents. Also list the copies of their memories that "
+    "this organisation has signed again, as after a move.",
 ]
 
 

@@ -71,7 +71,7 @@ INVENTORY: Final = (
         meta=("withdrawal/*", "equivocation/*"),
     ),
     Item(
-        "Forgets that arrived before the earlier entries of their logs",
+        "Forgets that the node has verified, but cannot add to their logs yet",
         Scope.REPLICATED,
         Backup.COPIED,
         Restore.KEPT,
@@ -352,7 +352,7 @@ INVENTORY: Final = (
         retire=Retire.HISTORY,
     ),
     Item(
-        "The keys that let a member who left and rejoined forget what they shared before leaving",
+        "The keys that let a member who moved away and rejoined forget what they shared before",
         Scope.OWN,
         Backup.COPIED,
         Restore.KEPT,
