@@ -12,7 +12,8 @@ from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
 from hive.api.graph.arguments import AsOf, Name, ValidAt
-from hive.api.graph.patterns import Matches, kg_match
+from hive.api.graph.pattern_arguments import GivenPattern
+from hive.api.graph.patterns import Groups, Matches, kg_match
 from hive.api.graph.queries import (
     CountedLinks,
     Depth,
@@ -32,8 +33,6 @@ from hive.wire.clock import hlc_wall_ms
 
 LINK_COUNT_MAX: Final = 200
 ROW_COUNT_MAX: Final = 100
-
-Patterns = Annotated[Sequence[str], Range(0, PATTERN_COUNT_MAX)]
 
 
 class StatedLink(LinkView):
@@ -109,9 +108,9 @@ async def dashboard_graph(
 @operation(read_only=True, cost=Cost.STORE)
 async def dashboard_match(
     call: Call,
-    match: Annotated[Sequence[str], Range(1, PATTERN_COUNT_MAX)],
-    optional: Patterns = (),
-    without: Patterns = (),
+    match: Annotated[Sequence[GivenPattern], Range(1, PATTERN_COUNT_MAX)],
+    optional: Groups = (),
+    without: Groups = (),
     valid_at: ValidAt = None,
     as_of: AsOf = None,
     prefix: Prefix = "",

@@ -949,6 +949,35 @@ def test_a_pattern_lists_its_rows_and_draws_the_selected_rows_proof(page, federa
     expect(page.locator(".empty")).to_contain_text(re.compile(r"No rows.*match\[0\].*no link"))
 
 
+def test_a_line_in_json_joins_patterns_or_gives_one_its_own_options(page):
+    visit(page, f"graph?mode=pattern&prefix={PLANT}")
+    run_pattern(page, '{"link": "?a carried|covers ?batch", "org": "bell"}')
+    expect(page.locator(".rows td:nth-child(2)")).to_have_text(["Recall 14"])
+    joined = '["?incident affected ?pump", "?incident caused_by ?seal"]'
+    run_pattern(page, "?pump installed_at ?site", Without=joined)
+    expect(page.locator(".rows td:nth-child(2)")).to_have_text(["Pump 9"])
+    run_pattern(page, '{"link": ?a uses ?b}')
+    expect(page.get_by_role("alert")).to_contain_text("is not valid JSON")
+
+
+def test_a_warning_keeps_the_backticks_of_a_name(page):
+    visit(page, f"graph?mode=pattern&prefix={PLANT}")
+    run_pattern(page, '?a "is `near` to" ?b')
+    expect_notice(page, "has the relation 'is `near` to'.")
+
+
+def test_an_incomplete_match_gives_each_cause_once(page):
+    def add_causes(route):
+        answer = route.fetch().json()
+        answer["matches"] |= {"complete": False, "incomplete_because": ["Outdated.", "Narrow."]}
+        route.fulfill(json={**answer, "warnings": ["Outdated."]})
+
+    page.route("**/api/dashboard_match", add_causes)
+    visit(page, f"graph?mode=pattern&match=?a+uses+?b&prefix={PLANT}")
+    expect_notice(page, "Outdated.")
+    expect_notice(page, "lacks some of the links. Narrow.")
+
+
 def test_a_proof_names_its_aliases_and_loses_erased_text(page, federation):
     acme, own = federation["acme-1"], {"namespace": "acme/barges"}
     acme.call("entity_register", name="Heron", aliases=["Heron Ltd"], **own)

@@ -45,8 +45,11 @@ export const number = (value) => value.toLocaleString("en");
 export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
 export const shortId = (id) => id.slice(0, 12);
 
-/** One of hive's own messages, which put commands in backticks. */
-export const message = (text) => text.split("`").map((part, at) => (at % 2 ? code(part) : part));
+/** One of hive's own messages. They put commands in backticks, and a user's input in quotes. */
+export function message(text) {
+  const parts = text.split(/(`[^`]+`|(?<!\w)(?:'[^']*'|"[^"]*"))/);
+  return parts.map((part, at) => (at % 2 && part.startsWith("`") ? code(part.slice(1, -1)) : part));
+}
 
 /** An author may sign a time that `Date` cannot represent. */
 export function time(value) {

@@ -15,6 +15,16 @@ const EXAMPLE = "?who works_at ?firm\n?firm part_of+ Acme";
 
 const lines = (text = "") => text.split("\n").map((line) => line.trim()).filter(Boolean);
 
+/** As in `hive kg match`, a pattern with options of its own, or a list of patterns, is JSON. */
+function parsed(line) {
+  try {
+    return /^[{[].*[}\]]$/.test(line) ? JSON.parse(line) : line;
+  } catch {
+    const hint = "put a name with brackets in double quotes";
+    throw Object.assign(new Error(`'${line}' is not valid JSON`), { hint });
+  }
+}
+
 export function pattern(page) {
   const lined = { rows: 3, spellcheck: false };
   const form = filters(page, "Run", [
@@ -34,18 +44,18 @@ export function pattern(page) {
 
 async function results(page, diagram) {
   const { params } = page;
-  const patterns = ["match", "optional", "without"].map((name) => [name, lines(params[name])]);
-  const { matches, links } = await page.call("dashboard_match", {
+  const patterns = ["match", "optional", "without"].map((name) => [name, lines(params[name]).map(parsed)]);
+  const { matches, links, warnings = [] } = await page.call("dashboard_match", {
     ...Object.fromEntries(patterns),
     ...scopeOf(params),
   });
   const { rows, row_count: total } = matches;
-  if (!rows.length) return [notices(matches), deadEnd(page, matches)];
+  if (!rows.length) return [notices(matches, warnings), deadEnd(page, matches)];
   const keys = rowKeys(matches.proofs);
   const selected = Math.max(0, keys.indexOf(page.place.state.row));
   const title = [plural(total, "row"), muted(matches.final && " · final", " · digest ", code(shortId(matches.digest)))];
   return [
-    notices(matches),
+    notices(matches, warnings),
     matches.truncated && cutNotice(`first ${rows.length} of ${number(total)} rows`, "See `hive kg match`."),
     el("section.card.rows", el("h2", title), rowTable(page, matches, keys, selected)),
     await proof(page, diagram, matches, links, selected, keys[selected]),
@@ -58,9 +68,11 @@ function rowKeys(proofs) {
   return keys.map((key, at) => `${key} ${keys.slice(0, at).filter((other) => other === key).length}`);
 }
 
-function notices({ complete, incomplete_because: causes = [], evidence_incomplete: gap }) {
+/** The page already shows the causes that are among the answer's `warnings`. */
+function notices({ complete, incomplete_because: causes = [], evidence_incomplete: gap }, warnings) {
+  const others = causes.filter((cause) => !warnings.includes(cause));
   return [
-    !complete && notice(["Incomplete: this node lacks some of the links.", ...causes].join(" ")),
+    !complete && notice(["Incomplete: this node lacks some of the links.", ...others].join(" ")),
     gap && notice(`Disputes may be missing: ${gap}`),
   ];
 }
