@@ -37,7 +37,10 @@ def orderer(federation: Federation, namespace: str = NAMESPACE) -> Member:
 
 
 def work(member: Member, tasks: Sequence[str], completed: list[str], within_s: float) -> None:
-    """Works until each task has a result or the node is killed. Appends what it completes."""
+    """Works until each task has a result or the node is killed. Appends what it completes.
+
+    It fails if no further task gets a result for `within_s`, so a slow machine only takes longer.
+    """
     left, deadline = deque(tasks), time.perf_counter() + within_s
     with member.connection() as client:
         while left and member.pid:
@@ -54,3 +57,5 @@ def work(member: Member, tasks: Sequence[str], completed: list[str], within_s: f
             except HiveError as error:  # another worker has it, or the orderer is changing
                 left.append(task)
                 time.sleep(PAUSE_S / len(left) if isinstance(error, Conflict) else PAUSE_S)
+            else:
+                deadline = time.perf_counter() + within_s
