@@ -71,10 +71,13 @@ class WriteTracker:
     def stored(self, node: int, writes: Sequence[Write], now_us: int) -> None:
         for write in writes:
             if isinstance(write, PutDelta):
-                self._arrivals_us[write.delta.id].setdefault(node, now_us)
+                self.arrived(node, write.delta.id, now_us)
             elif isinstance(write, PutRun):
                 for id in write.run.ids:
-                    self._arrivals_us[id].setdefault(node, now_us)
+                    self.arrived(node, id, now_us)
+
+    def arrived(self, node: int, id: bytes, now_us: int) -> None:
+        self._arrivals_us[id].setdefault(node, now_us)
 
     def has_reached(self, id: bytes, node: int) -> bool:
         return node in self._arrivals_us[id]

@@ -14,9 +14,9 @@ from hive.protocol.ports import DropBody, PutForget, StoreReader, Truncate, Writ
 from hive.wire.ids import DeltaId
 
 from ..engine.measurements import NODE_DOWN, FaultSpan, Measurements
-from ..engine.write_tracker import TrackedWrite, WriteTracker
+from ..engine.write_tracker import FaultEnd, TrackedWrite, WriteTracker
 from .machine import Machine, NodeDown
-from .world import World
+from .world import Route, World
 
 WRITE_OPERATIONS: Final = ("remember", "remember_many", "update")
 
@@ -28,6 +28,8 @@ class Meter:
         self._numbers: dict[Machine, int] = {}
         self._holders: dict[bytes, list[Machine]] = {}
         """By a write's last id, the members that were running and might hold it."""
+        self._stopped: dict[bytes, list[Machine]] = {}
+        """By a write's last id, the machines that were not running."""
         self._faults: list[FaultSpan] = []
         self.has_erased = False
         """Whether any node has stored a forget or removed text."""
@@ -35,6 +37,8 @@ class Meter:
             world.machines[name]: count for name, count in world.sent_bytes().items()
         }
         world.on_add.append(self._watch)
+        world.on_reconnect.append(self._reconnected)
+        world.on_repair.append(self._repaired)
         for machine in world.machines.values():
             self._watch(machine)
 
@@ -46,6 +50,23 @@ class Meter:
     def _stored(self, number: int, store: StoreReader, writes: Sequence[Write]) -> None:
         self._tracker.stored(number, writes, self._world.awake_us)
         self.has_erased |= any(isinstance(x, DropBody | PutForget | Truncate) for x in writes)
+
+    def _reconnected(self, routes: set[Route]) -> None:
+        pairs = {(self._numbers[one], self._numbers[other]) for one, other in routes}
+
+        def was_cut(one: int, other: int) -> bool:
+            return (one, other) in pairs
+
+        self._tracker.fault_ends.append(FaultEnd(self._world.awake_us, was_cut, was_cut))
+
+    def _repaired(self, machine: Machine) -> None:
+        number = self._numbers[machine]
+
+        def could_not_store(writer: int, holder: int) -> bool:
+            return holder == number
+
+        end = FaultEnd(self._world.awake_us, could_not_store, could_not_store)
+        self._tracker.fault_ends.append(end)
 
     def fault(self, name: str) -> None:
         """Marks the time of a fault. A script gives it no duration."""
@@ -79,18 +100,20 @@ class Meter:
         self._holders[id] = [
             world.machines[name] for name in world.members if self._may_hold(name, write)
         ]
+        self._stopped[id] = [each for each in world.machines.values() if not each.is_running]
 
     def _may_hold(self, name: str, write: TrackedWrite) -> bool:
         node = self._world.node(name)
         return node.access.may_hold(node.own.peer, write.namespace)
 
     def _holders_of(self, write: TrackedWrite) -> list[int]:
-        """A node that has left since then counts only if the write had reached it."""
+        """A node that was stopped then, or has left since, counts only if the write reached it."""
         members, id = self._world.members, write.last_id
+        due = [machine for machine in self._holders[id] if machine.name in members]
         return [
             self._numbers[machine]
-            for machine in self._holders[id]
-            if machine.name in members or self._tracker.has_reached(id, self._numbers[machine])
+            for machine in (*self._holders[id], *self._stopped[id])
+            if machine in due or self._tracker.has_reached(id, self._numbers[machine])
         ]
 
     def _cause_of(self, write: TrackedWrite, missing: Sequence[int]) -> str:
@@ -115,6 +138,7 @@ class Meter:
             duration_us=self._world.awake_us - self._began_us,
             writes=self._tracker.results(self._began_us) or None,
             faults=self._faults,
+            catch_ups=self._tracker.catch_ups(self._began_us),
             converged_us=converged_us,
             bytes_per_node={
                 name: sent[name] - self._bytes_before.get(self._world.machines[name], 0)

@@ -51,6 +51,7 @@ MEMORY_FOLDER: Final = "/dev/shm"
 
 T = TypeVar("T")
 Scenario: TypeAlias = Callable[["World"], Awaitable[T]]
+Route: TypeAlias = tuple[Machine, Machine]
 
 
 class NotSettled(AssertionError):
@@ -72,6 +73,10 @@ class World:
         self.names: tuple[str, ...] = ()
         self.machines: dict[str, Machine] = {}
         self.on_add: list[Callable[[Machine], None]] = []
+        self.on_reconnect: list[Callable[[set[Route]], None]] = []
+        """Called with the routes that the end of a partition has restored."""
+        self.on_repair: list[Callable[[Machine], None]] = []
+        """Called when a full or hung disk works again."""
         self.last_settle_us: int | None = None
         """How long the scenario's latest `settle` took."""
         self.volumes: list[Volume] = []
@@ -213,11 +218,13 @@ class World:
 
     def partition(self, *nodes: str) -> None:
         """Lets these nodes reach only each other, until `heal`."""
-        self._network.partition(self.machines[name].ip for name in nodes)
+        with self._changing_routes():
+            self._network.partition(self.machines[name].ip for name in nodes)
 
     def put_beside(self, node: str, other: str) -> None:
         """Puts a node on another one's side of the partitions."""
-        self._network.put_beside(self.machines[node].ip, self.machines[other].ip)
+        with self._changing_routes():
+            self._network.put_beside(self.machines[node].ip, self.machines[other].ip)
 
     def cut(self, one: str, other: str) -> None:
         """Removes only the route between two nodes, until `heal`."""
@@ -238,7 +245,22 @@ class World:
         return line
 
     def heal(self) -> None:
-        self._network.heal()
+        with self._changing_routes():
+            self._network.heal()
+
+    @contextmanager
+    def _changing_routes(self) -> Iterator[None]:
+        missing = self._missing_routes()
+        yield
+        if restored := missing - self._missing_routes():
+            for reconnected in self.on_reconnect:
+                reconnected(restored)
+
+    def _missing_routes(self) -> set[Route]:
+        pairs = itertools.permutations(self.machines.values(), 2)
+        return {
+            (one, other) for one, other in pairs if not self._network.connects(one.ip, other.ip)
+        }
 
     def fill_disk(self, node: str, files: str = ALL_FILES) -> None:
         """Fails every write to the home, until `repair_disk` or `settle`.
@@ -256,7 +278,12 @@ class World:
         self.machines[node].home.volume.hung_files = files
 
     def repair_disk(self, node: str) -> None:
-        self.machines[node].home.volume.repair()
+        machine = self.machines[node]
+        volume = machine.home.volume
+        if volume.is_faulty:
+            for repaired in self.on_repair:
+                repaired(machine)
+        volume.repair()
 
     async def snapshot(self, node: str) -> None:
         """Takes an image of the node's disk for `revert`. The node keeps running."""
