@@ -1,7 +1,7 @@
 """The events that a simulated node can receive.
 
 `boot` keeps events from before a restart away from the new process. `KIND` and the payload are
-hashed into the trace.
+hashed into the trace. The classes are not frozen, because that would triple the cost of each event.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from zlib import crc32
 from hive.protocol import events as ev
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class LocalEvent:
     """An event from the node's own driver: a verification, signature, disk result or command."""
 
@@ -23,7 +23,7 @@ class LocalEvent:
     event: ev.Event
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Alarm:
     """The deadline of the peer or of its datagram machine has passed."""
 
@@ -31,7 +31,7 @@ class Alarm:
     boot: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Synced:
     """The disk finished a sync."""
 
@@ -39,7 +39,7 @@ class Synced:
     boot: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class CpuFree:
     """The processor is free again."""
 
@@ -47,7 +47,7 @@ class CpuFree:
     boot: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class PowerCut:
     """A power loss during a write. `survivors` of the waiting batches have reached the disk."""
 
@@ -56,7 +56,7 @@ class PowerCut:
     survivors: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class LinkTimer:
     """A step of a limited link, which goes on while its node is down or busy."""
 
@@ -64,7 +64,7 @@ class LinkTimer:
     action: Callable[[], None]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Datagram:
     """An incoming datagram: a handshake, an encrypted message, or a corrupted copy of either."""
 
@@ -72,7 +72,7 @@ class Datagram:
     payload: bytes
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Syn:
     """Opens a stream."""
 
@@ -80,7 +80,7 @@ class Syn:
     stream: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class SynAck:
     """The reply to a `Syn`: the stream is open."""
 
@@ -88,7 +88,7 @@ class SynAck:
     stream: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Frame:
     """One frame on a stream."""
 
@@ -97,7 +97,7 @@ class Frame:
     payload: bytes
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class StreamBroken:
     """A stream broke, or could not be opened."""
 

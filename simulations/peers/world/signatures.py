@@ -14,6 +14,7 @@ from hive.protocol.consensus import voter
 from hive.protocol.machine import Check
 from hive.trust.crypto import keys
 from hive.trust.crypto.keys import PublicKey, verify
+from hive.trust.verification import state
 from hive.wire.ids import Digest
 
 from .nodes import Node
@@ -70,6 +71,8 @@ class InlineChecks:
 
         with ExitStack() as patches:
             patches.enter_context(patch.object(keys, "verify_bytes", counted))
+            is_sound = lru_cache(maxsize=INLINE_KEPT_MAX)(keys.is_sound)
+            patches.enter_context(patch.object(state, "is_sound", is_sound))
             for module in (certificates, charter, voter):
                 patches.enter_context(patch.object(module, "verify_cached", self._verify_cached))
             yield
