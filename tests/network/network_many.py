@@ -1,4 +1,4 @@
-"""Twenty node processes, by default in one cell."""
+"""Node processes in network namespaces, by default twenty in one cell."""
 
 from contextlib import contextmanager
 
@@ -12,15 +12,23 @@ ORG_NAMES = ("acme", "bell", "corp", "dune", "echo")
 
 
 @contextmanager
-def twenty(
-    folder, launcher, *, org_count, has_log=True, regions=("eu-west",), preset="lan", delay_us=()
+def many_nodes(
+    folder,
+    launcher,
+    *,
+    org_count,
+    node_count=NODE_COUNT,
+    has_log=True,
+    regions=("eu-west",),
+    preset="lan",
+    delay_us=(),
 ):
     """A `Federation` whose nodes can all write. With a log, `acme-1` is its only voter.
 
     Organisations and regions are assigned in turn. The network has room for one more host.
     """
     orgs = ORG_NAMES[:org_count]
-    places = [place(number, regions[number % len(regions)]) for number in range(NODE_COUNT + 1)]
+    places = [place(number, regions[number % len(regions)]) for number in range(node_count + 1)]
     with network(places, "twenty") as joined:
         joined.weather.delay_us = dict(delay_us)
         joined.blow()
@@ -32,7 +40,7 @@ def twenty(
                 done(f"governance enable --voter acme-1 {root}")
             made.start(*(made.first(org) for org in orgs[1:]))
             _await_nodes(made, has_log)
-            for number in range(org_count, NODE_COUNT):
+            for number in range(org_count, node_count):
                 org = orgs[number % org_count]
                 made.start(made.invited(org, f"{org}-{number // org_count + 1}", writer=True))
             _await_nodes(made, has_log)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.network.network_twenty import NODE_COUNT, twenty
+from tests.network.network_many import NODE_COUNT, many_nodes
 
 CUT_S, HEAL_S = 70, 90
 
@@ -14,7 +14,7 @@ def can_write(host):
 @pytest.mark.release
 def test_two_halves_converge_and_write_after_a_long_partition(namespaces, launcher, tmp_path):
     # With a log, every node would keep a stream to the voter, which would hide a split overlay.
-    with twenty(tmp_path, launcher, org_count=1, has_log=False) as made:
+    with many_nodes(tmp_path, launcher, org_count=1, has_log=False) as made:
         made.write(made["acme-1"])
         made.healed()
         near, far = made.running[: NODE_COUNT // 2], made.running[NODE_COUNT // 2 :]

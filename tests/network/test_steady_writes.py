@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.network.network_twenty import NODE_COUNT, twenty
+from tests.network.network_many import NODE_COUNT, many_nodes
 from tests.support.node.node_world import seconds
 
 POLICY = 'namespace = "commons"\nrefuse_credentials = true\n'
@@ -13,7 +13,7 @@ TURN_COUNT, TURN_S = 12, 5
 
 @pytest.mark.release
 def test_twenty_nodes_accept_four_writes_a_second_under_a_policy(namespaces, launcher, tmp_path):
-    with twenty(tmp_path, launcher, org_count=5) as made:
+    with many_nodes(tmp_path, launcher, org_count=5) as made:
         voter = made["acme-1"]
         action = voter.call("policy_propose", source=POLICY, approve=True, wait_s=0)["id"]
         proposed = voter.call("governance_status")["index"]

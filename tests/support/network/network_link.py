@@ -73,7 +73,8 @@ class Link:
         self._move(plan["addresses"])
         self._weather = Weather()
         self._pairs: dict[tuple[int, int], Pair] = {}
-        self._waiting: list[tuple[int, int, int, bytes]] = []
+        self._waiting: list[tuple[int, int, int, bytes, bool]] = []
+        """When it is due, its turn, its target, the packet, and whether it passed that line."""
         self._flows: dict[bytes, None] = {}
         self._forgotten: dict[bytes, None] = {}
         self._free_us: dict[tuple[int, bool], int] = {}
@@ -130,7 +131,11 @@ class Link:
     def _deliver(self) -> None:
         now = now_us()
         while self._waiting and self._waiting[0][0] <= now:
-            _, _, target, packet = heapq.heappop(self._waiting)
+            due_us, _, target, packet, has_passed = heapq.heappop(self._waiting)
+            if not has_passed:
+                if passed_us := self._pass_line(target, len(packet), due_us, is_up=False):
+                    self._queue(passed_us, target, packet, has_passed=True)
+                continue
             try:
                 os.write(self._fds[target], packet)
                 self.counts["delivered"] += 1
@@ -158,24 +163,24 @@ class Link:
             if not packet:
                 self.counts["not_let_in"] += 1
                 return
-        queued_us = self._queued_us(source, target, len(packet))
-        if queued_us is None:
-            self.counts["queue_full"] += 1
+        left_us = self._pass_line(source, len(packet), now_us(), is_up=True)
+        if left_us is None:
             return
         self.counts[f"bytes_from_{source}"] += len(packet)
         self.counts[f"bytes_to_{target}"] += len(packet)
-        self._send(self._pair(source, target), target, packet, queued_us)
+        self._send(self._pair(source, target), target, packet, left_us)
 
-    def _queued_us(self, source: int, target: int, size: int) -> int | None:
-        """How long the packet takes through the slow lines on its way; None if one drops it."""
-        at_us = now = now_us()
-        for line in ((source, True), (target, False)):
-            if kbit := self._weather.kbit_per_s.get(str(line[0])):
-                begins_us = max(at_us, self._free_us.get(line, 0))
-                if begins_us - at_us > QUEUE_US:
-                    return None
-                at_us = self._free_us[line] = begins_us + size * 8_000 // kbit
-        return at_us - now
+    def _pass_line(self, host: int, size: int, at_us: int, *, is_up: bool) -> int | None:
+        """When a packet has passed the host's line in one direction. None if its queue is full."""
+        kbit = self._weather.kbit_per_s.get(str(host))
+        if not kbit:
+            return at_us
+        begins_us = max(at_us, self._free_us.get((host, is_up), 0))
+        if begins_us - at_us > QUEUE_US:
+            self.counts["queue_full"] += 1
+            return None
+        self._free_us[host, is_up] = begins_us + size * 8_000 // kbit
+        return self._free_us[host, is_up]
 
     def _is_forgotten(self, packet: bytes) -> bool:
         """Whether it belongs to a TCP connection that a firewall on the way knows no more."""
@@ -197,7 +202,7 @@ class Link:
         if is_part or (not is_v4 and protocol == 44):
             self.counts["fragments"] += 1
 
-    def _send(self, pair: Pair, target: int, packet: bytes, queued_us: int) -> None:
+    def _send(self, pair: Pair, target: int, packet: bytes, left_us: int) -> None:
         weather, drawn = self._weather, pair.stream.bits(64)
         loss, twice, late, jitter = (drawn >> shift & 0xFFFF for shift in (0, 16, 32, 48))
         if pair.is_cut:
@@ -206,7 +211,7 @@ class Link:
         if loss * 1_000 >> 16 < weather.loss_permille:
             self.counts["lost"] += 1
             return
-        due_us = now_us() + queued_us + pair.delay_us + (jitter * weather.jitter_us >> 16)
+        due_us = left_us + pair.delay_us + (jitter * weather.jitter_us >> 16)
         if late * 1_000 >> 16 < weather.reorder_permille:
             self.counts["reordered"] += 1
             due_us += pair.delay_us + 5_000
@@ -217,12 +222,12 @@ class Link:
             self.counts["doubled"] += 1
             self._queue(due_us, target, packet)
 
-    def _queue(self, due_us: int, target: int, packet: bytes) -> None:
+    def _queue(self, due_us: int, target: int, packet: bytes, *, has_passed: bool = False) -> None:
         if len(self._waiting) >= WAITING_COUNT_MAX:
             self.counts["overflow"] += 1
             return
         self._count += 1
-        heapq.heappush(self._waiting, (due_us, self._count, target, packet))
+        heapq.heappush(self._waiting, (due_us, self._count, target, packet, has_passed))
 
     def _pair(self, source: int, target: int) -> Pair:
         pair = self._pairs.get((source, target))
