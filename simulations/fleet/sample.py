@@ -15,6 +15,7 @@ cell would. That holds only while a fault hits a partial cell entirely or not at
 A node of a partial cell has too few neighbours there. So its traffic within the cell is counted as
 that of its *counterpart*, a node with the same role in a whole cell of its kind. The writes that it
 receives are its own, because it gets each once, whether its parent is inside the cell or outside.
+A limited link also carries what the counterpart sends to the members that stand for absent ones.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from hive.errors import ConfigError
 from hive.protocol.membership.election import elect
 from hive.protocol.membership.hierarchy import SEATS
 from hive.protocol.state.place import Place as CellName
+from hive.wire.ids import PeerId
 
 from ..engine.topology import Place
 from ..peers.faults.catalogue import Crash, Fault, NetworkFault
@@ -68,6 +70,10 @@ class PlannedNode:
     @property
     def name(self) -> str:
         return f"node-{self.number}"
+
+    @property
+    def id(self) -> PeerId:
+        return self.org.peer_id_of(self.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,19 +172,33 @@ def sample_of(
             )
         absent_count = sum(number not in needed for number in others)
         weights |= {number: 1 + absent_count / len(ordinary) for number in ordinary}
-        whole_super_peers = cycle(number for cell in whole for number in super_peers[cell])
-        whole_members = cycle(ordinary)
-        for number in filter(needed.__contains__, others):
-            is_super_peer = number in super_peers[Cell.of(nodes[number].place)]
-            counterparts[number] = next(whole_super_peers if is_super_peer else whole_members)
+        counterparts |= zip(filter(needed.__contains__, others), cycle(ordinary))
+        for cell, model in zip(partial, cycle(whole)):
+            own, theirs = (_by_id(nodes, super_peers[each]) for each in (cell, model))
+            counterparts |= zip(own, cycle(theirs))
     return Sample(dict(sorted(weights.items())), super_peers, counterparts)
+
+
+def absent_neighbours(running: Sequence[PlannedNode]) -> Iterator[tuple[int, int, list[int]]]:
+    """Each node of a partial cell, its counterpart, and the members of the counterpart's cell that
+    stand for absent ones. All are positions among the nodes that run."""
+    cells = cells_of([node.place for node in running])
+    for position, node in enumerate(running):
+        if node.counterpart is not None:
+            cell = cells[Cell.of(running[node.counterpart].place)]
+            yield position, node.counterpart, [each for each in cell if running[each].weight > 1]
+
+
+def _by_id(nodes: Sequence[PlannedNode], numbers: Sequence[int]) -> list[int]:
+    """In the order of their ranks in a broadcast tree, which decide how much they forward."""
+    return sorted(numbers, key=lambda number: nodes[number].id, reverse=True)
 
 
 def _super_peers_and_highest(
     members: Sequence[PlannedNode],
 ) -> tuple[tuple[int, ...], tuple[int, ...]]:
     """A cell's super-peers, and its node with the highest id in each organisation."""
-    by_id = {node.org.peer_id_of(node.name): node for node in members}
+    by_id = {node.id: node for node in members}
     scope = CellName.of(members[0].region, members[0].place.cell_name).cell_scope
     elected = elect(scope, ((id, node.org.id) for id, node in by_id.items()), SEATS)
     highest = {by_id[id].org.name: by_id[id].number for id in sorted(by_id)}

@@ -39,7 +39,7 @@ from ..engine.topology import (
     matrix_of_round_trips,
 )
 from ..fleet.carrying import Plan, with_whole_cells
-from ..fleet.sample import PlannedNode, kinds_of_cells, require_cell_sizes
+from ..fleet.sample import PlannedNode, absent_neighbours, kinds_of_cells, require_cell_sizes
 from ..fleet.world import CLUSTER_FORMING_US, FleetWorld
 from ..nodes.captures.generator import draw_capture_script
 from ..nodes.coordination.faults import draw_fault_script
@@ -725,6 +725,8 @@ def _build(
         added.counterpart = planned.counterpart
         added.frame_cost_us = settings.frame_cost_us
         added.delta_cost_us = settings.delta_cost_us
+    for number, counterpart, members in absent_neighbours(nodes):
+        world.shaper.mirror(counterpart, members, onto=number)
     return world
 
 

@@ -11,7 +11,7 @@ Traffic between two nodes with unlimited links does not come here.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, NamedTuple, Protocol
@@ -96,11 +96,21 @@ class Shaper:
         self._limited: dict[int, _Link] = {}
         self._unlimited = self._new_link(0, math.inf)
         self._flows: dict[tuple[int, int], _Flow] = {}
+        self._mirrors: dict[tuple[int, int], list[LinkQueue]] = {}
 
     def limit(self, number: int, mbit_s: float) -> None:
         """Sets the speed of a node's link in each direction, before the node starts."""
         if mbit_s < math.inf:
             self._limited[number] = self._new_link(number, mbit_s)
+
+    def mirror(self, source: int, destinations: Iterable[int], onto: int) -> None:
+        """Makes the uplink of `onto` also carry the streams from `source` to these nodes.
+
+        The copies only take time on that link. They arrive nowhere, and are not counted.
+        """
+        if link := self._limited.get(onto):
+            for destination in destinations:
+                self._mirrors.setdefault((source, destination), []).append(link.up)
 
     def is_limited(self, source: int, destination: int) -> bool:
         return source in self._limited or destination in self._limited
@@ -212,6 +222,8 @@ class Shaper:
         flow.waiting_bytes -= segment.bytes_count
         if self.on_sent:
             self.on_sent(packet, segment.kind, segment.bytes_count, left_us)
+        for uplink in self._mirrors.get((packet.source, packet.destination), ()):
+            uplink.add_segment(flow, segment.bytes_count, self._world.now_us, _discard)
         at_us = max(left_us + packet.at_us - packet.sent_us, flow.last_arrival_us)
         flow.last_arrival_us = at_us
         self._schedule(packet.destination, at_us, partial(self._reach_downlink, segment))
@@ -232,3 +244,7 @@ class Shaper:
         if segment.event is not None:
             world.put(at_us - world.now_us, packet.destination, packet.source, segment.event)
         self._take_frames(flow)
+
+
+def _discard(left_us: int) -> None:
+    """A mirrored segment goes no further than the uplink."""
