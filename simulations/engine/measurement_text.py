@@ -34,8 +34,8 @@ def sample_text(shape: Mapping[str, int]) -> str:
     return (
         f"{shape['nodes_run']:,} of {shape['nodes']:,} nodes were run, with "
         f"{shape['whole_cells']:,} of {shape['cells']:,} cells whole. Means and counts of nodes "
-        "are scaled up. Recovery times, most delivery times, peaks, false deaths and what each "
-        "role sends are left out: a run with --set whole_cells=0 gives them."
+        "are scaled up. Peaks, the slowest times, false deaths, the kinds of traffic and delivery "
+        "times on limited links are left out: a run with --set whole_cells=0 gives them."
     )
 
 
@@ -81,7 +81,7 @@ def _catch_up_or_none(data: Figures) -> str:
 
 def cost_rows(data: Figures) -> Iterator[Row]:
     """The traffic and signatures of the mean node."""
-    for direction in DIRECTIONS if "links" in data else ():
+    for direction in DIRECTIONS if "bytes_by_kind_per_s" in data else ():
         largest = islice(data["links"][ALL][direction]["by_kind"].items(), KINDS_SHOWN)
         kinds = (f"{kind} {kilobytes(rate.get('mean_per_s'))}" for kind, rate in largest)
         yield f"kB/s {direction}, by kind", ", ".join(kinds) or "none"
@@ -102,7 +102,7 @@ def link_rows(links: Figures) -> list[list[str]]:
             ROLES[role],
             number(round(usage["nodes"], 1)),
             *(
-                kilobytes(usage[direction].get(key))
+                kilobytes(usage.get(direction, {}).get(key))
                 for direction in DIRECTIONS
                 for key in ("mean_per_s", "peak_per_s")
             ),
@@ -122,11 +122,13 @@ def _times_text(times: Figures, unit: str) -> str:
 def catch_up_text(catch_up: Figures) -> str:
     parts = []
     if catch_up["timed"]:
-        is_known = "max_s" in catch_up
-        parts.append(_times_text(catch_up, "s") if is_known else "left out by whole_cells")
+        is_known = percentiles_text(catch_up, "s")
+        parts.append(_times_text(catch_up, "s") if is_known else "too few nodes ran to time it")
     if catch_up["unfinished"]:
         parts.append(f"{catch_up['unfinished']:,} had not finished when the run ended")
-    return "; ".join([*parts, f"most writes missed by a node: {catch_up['missed_writes_max']:,}"])
+    if "missed_writes_max" in catch_up:
+        parts.append(f"most writes missed by a node: {catch_up['missed_writes_max']:,}")
+    return "; ".join(parts)
 
 
 def _congestion_rows(congestion: Figures) -> Iterator[Row]:

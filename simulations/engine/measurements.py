@@ -15,7 +15,7 @@ from hive.wire.clock import SECOND_US
 
 from .link_usage import ALL, LinkUsage
 from .percentiles import percentiles
-from .sampled_figures import without_unreliable
+from .sampled_figures import only_validated
 from .scopes import SCOPES
 
 INTERVAL_COUNT_MAX: Final = 60
@@ -171,7 +171,7 @@ class Measurements:
     def to_plain(self) -> dict[str, Any]:
         """The summary for JSON."""
         data = self._figures()
-        return without_unreliable(data) if self.is_sampled else data
+        return only_validated(data) if self.is_sampled else data
 
     def _figures(self) -> dict[str, Any]:
         data: dict[str, Any] = {"duration_s": self.duration_us / SECOND_US}

@@ -1,9 +1,10 @@
-"""The figures that a run leaves out if only some of its nodes ran.
+"""The figures that a run prints if only some of its nodes ran.
 
-A maximum over those nodes is no estimate of the maximum over all. That also rules out the time
-until the last holder has a write, and until the last node agrees. Private trees and
-super-peers have too few neighbours in a partial cell, and too few nodes catch up at once.
-docs/simulate/large.md has the comparison with whole runs.
+Each was within 25% of a whole run in the comparison of docs/simulate/large.md. A figure that is not
+listed here is left out, so a new one is printed only after it has been compared too.
+
+No maximum is listed, because a maximum over some nodes is no estimate of the maximum over all. That
+also rules out the time until the last holder has a write, and until the last node agrees.
 """
 
 from __future__ import annotations
@@ -12,37 +13,40 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-_LEFT_OUT: Final = re.compile(
-    r"""
-    \.(max_\w+ | peak_\w+ | busiest\w* | p99_\w+ | converged_s | false_deaths | dropped_\w+)$
-    | \.delivery(\.first | \.later)?\.p\d+_\w+$
-    | \.private\.delivery_to_most$
-    | \.delivery_to_most\.p90_\w+$
-    | \.catch_up\.p\d+_\w+$ | \.timeline\.catch_ups$
-    | \.(member | \w+_super_peer)\.sent\.(.*\.)?mean_per_s$
-    | by_kind(_per_s)?\.other$
-    """,
-    re.VERBOSE,
-)
-"""Matches the path of a figure in JSON, such as `.links.all.sent.peak_per_s`."""
-_LEFT_OUT_ON_LIMITED_LINKS: Final = "delivery_to_most"
+_KEPT: Final = r"""
+    \.duration_s$
+    | \.writes\. | _refused_s$ | ^\.undelivered\.
+    | \.delivery\.never_delivered
+    | \.catch_up\.(timed | unfinished | p50_s | p50_error_s)$
+    | ^\.recoveries\.(fault | ended_s)$
+    | ^\.congestion\.is_too_slow$
+    | ^\.bytes_per_node\.mean_per_s$
+    | ^\.links\.\w+\.nodes$
+    | ^\.links\.all\.\w+\.mean_per_s$
+    | ^\.links\.cluster_super_peer\.sent\.mean_per_s$
+    | ^\.timeline\.(step_s$ | faults\. | intervals\.at_s$)
+"""
+"""Matches the path of a figure in JSON, such as `.links.all.sent.mean_per_s`."""
+_KEPT_ON_UNLIMITED_LINKS: Final = r"^(\.shared)?\.delivery_to_most\.(timed | p50_\w+)$"
+"""On a slow link, an absent writer's first hops within its cell take too long to be skipped."""
 
 
-def without_unreliable(figures: Mapping[str, Any]) -> dict[str, Any]:
-    """A copy of `Measurements.to_plain` without those figures."""
-    is_limited = "congestion" in figures
+def only_validated(figures: Mapping[str, Any]) -> dict[str, Any]:
+    """A copy of `Measurements.to_plain` with only those figures."""
+    patterns = [_KEPT] if "congestion" in figures else [_KEPT, _KEPT_ON_UNLIMITED_LINKS]
+    return _select(figures, "", re.compile("|".join(patterns), re.VERBOSE))
 
-    def kept(part: Mapping[str, Any], path: str) -> dict[str, Any]:
-        return {
-            key: filtered(value, f"{path}.{key}")
-            for key, value in part.items()
-            if not _LEFT_OUT.search(f"{path}.{key}")
-            if not (is_limited and key == _LEFT_OUT_ON_LIMITED_LINKS)
-        }
 
-    def filtered(value: object, path: str) -> object:
-        if isinstance(value, list):
-            return [filtered(item, path) for item in value]
-        return kept(value, path) if isinstance(value, dict) else value
-
-    return kept(figures, "")
+def _select(part: Mapping[str, Any], path: str, kept: re.Pattern[str]) -> dict[str, Any]:
+    selected: dict[str, Any] = {}
+    for key, value in part.items():
+        at = f"{path}.{key}"
+        if kept.search(at):
+            selected[key] = value
+        elif isinstance(value, dict) and (inner := _select(value, at, kept)):
+            selected[key] = inner
+        elif isinstance(value, list):
+            items = [_select(item, at, kept) for item in value if isinstance(item, dict)]
+            if any(items) or not value:
+                selected[key] = items
+    return selected

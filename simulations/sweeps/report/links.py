@@ -23,7 +23,8 @@ def links(results: Results) -> Section:
     """For each combination of settings, the run with the highest peak."""
     rows = [row for group in groups_of(results) if (row := _busiest_run(group))]
     highest = max(map(_peak, rows), default=0)
-    undrawn = len(rows) - TIMELINES_MAX
+    whole = [row for row in rows if "links" in _of(row)["timeline"]]
+    undrawn = len(whole) - TIMELINES_MAX
     by_role = [[_label(row), *line] for row in rows for line in link_rows(_of(row)["links"])]
     tables = [Table(["run", "role (kB/s)", *LINK_HEADINGS], by_role)]
     if recovered := [row for row in rows if "catch_up" in _of(row)]:
@@ -38,10 +39,10 @@ def links(results: Results) -> Section:
         used=rows,
         headline=f"The highest peak of a node was {kilobytes(highest)} kB/s."
         if highest
-        else "Peaks need a run of every node.",
+        else "Peaks and plots need a run of every node.",
         plots=[
             stacked_svg([draw(row, direction) for direction in DIRECTIONS])
-            for row in rows[:TIMELINES_MAX]
+            for row in whole[:TIMELINES_MAX]
             for draw in (_over_time, _by_kind)
         ],
         tables=tables,
