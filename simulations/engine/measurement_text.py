@@ -10,7 +10,7 @@ from .link_usage import ALL, DIRECTIONS, ROLES
 from .measurements import CAUSES, PER_NODE
 from .percentiles import percentiles_text
 from .runs.statistics import number
-from .scopes import SCOPES
+from .scopes import SCOPES, SHARED
 
 KINDS_SHOWN: Final = 5
 RECOVERIES_SHOWN: Final = 5
@@ -34,8 +34,8 @@ def sample_text(shape: Mapping[str, int]) -> str:
     return (
         f"{shape['nodes_run']:,} of {shape['nodes']:,} nodes were run, with "
         f"{shape['whole_cells']:,} of {shape['cells']:,} cells whole. Means and counts of nodes "
-        "are scaled up. Peaks, the slowest times, false deaths, the kinds of traffic and delivery "
-        "times on limited links are left out: a run with --set whole_cells=0 gives them."
+        "are scaled up. Peaks, the slowest times, false deaths, the kinds of traffic and most "
+        "delivery times are left out: a run with --set whole_cells=0 gives them."
     )
 
 
@@ -187,6 +187,8 @@ def fault_texts(data: Figures) -> list[str]:
 def _delivery_rows(data: Figures) -> Iterator[Row]:
     delivery = data["delivery"]
     parts = {"delivery to 90% of holders": data.get("delivery_to_most")}
+    if "delivery_to_most" not in data:
+        parts["shared delivery to 90% of holders"] = data.get(SHARED, {}).get("delivery_to_most")
     parts["delivery to all holders"] = delivery
     if all(scope in data for scope in SCOPES):
         parts |= {f"  {scope}": data[scope].get("delivery") for scope in SCOPES}

@@ -13,6 +13,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
+from .scopes import PRIVATE
+
 _KEPT: Final = r"""
     \.duration_s$
     | \.writes\. | _refused_s$ | ^\.undelivered\.
@@ -27,13 +29,17 @@ _KEPT: Final = r"""
     | ^\.timeline\.(step_s$ | faults\. | intervals\.at_s$)
 """
 """Matches the path of a figure in JSON, such as `.links.all.sent.mean_per_s`."""
-_KEPT_ON_UNLIMITED_LINKS: Final = r"^(\.shared)?\.delivery_to_most\.(timed | p50_\w+)$"
-"""On a slow link, an absent writer's first hops within its cell take too long to be skipped."""
+_SHARED_DELIVERY: Final = r"^\.shared\.delivery_to_most\.(timed | p50_\w+)$"
+"""Not on limited links, where the first hops that an absent writer skips are slow."""
+_ALL_DELIVERY: Final = r"^(\.shared)?\.delivery_to_most\.(timed | p50_\w+)$"
+"""Only if all writes are shared, because a private tree has too few nodes."""
 
 
 def only_validated(figures: Mapping[str, Any]) -> dict[str, Any]:
     """A copy of `Measurements.to_plain` with only those figures."""
-    patterns = [_KEPT] if "congestion" in figures else [_KEPT, _KEPT_ON_UNLIMITED_LINKS]
+    patterns = [_KEPT]
+    if "congestion" not in figures:
+        patterns.append(_SHARED_DELIVERY if PRIVATE in figures else _ALL_DELIVERY)
     return _select(figures, "", re.compile("|".join(patterns), re.VERBOSE))
 
 

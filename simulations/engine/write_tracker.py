@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from hive.protocol.ports import PutDelta, PutRun, Write
 
 from .measurements import MOST_HOLDERS_SHARE, CatchUp, RevocationResult, WriteResult
+from .partial_cells import PartialCell
 from .percentiles import Distribution
 
 NO_ANSWER: Final = "no_answer"
@@ -58,7 +59,8 @@ class WriteTracker:
         self.fault_ends: list[FaultEnd] = []
         """In order of time."""
         self.weights: dict[int, float] = {}
-        """By node number, how many nodes it stands for, if not 1."""
+        """By node number, how many nodes its catch-up stands for, if not 1."""
+        self.partial_cells: list[PartialCell] = []
         self._holders_of = holders_of
         self._cause_of = cause_of
         self._arrivals_us: dict[bytes, dict[int, int]] = defaultdict(dict)
@@ -182,12 +184,15 @@ class WriteTracker:
     def _delivery_times(self, write: TrackedWrite) -> Distribution | None:
         """Leaves out the holders that were down or cut off, which `catch_ups` covers."""
         arrivals_us = self._arrivals_us[write.last_id]
-        times_us = [
-            (arrivals_us[node] - write.at_us, self.weights.get(node, 1.0))
+        times_us = {
+            node: arrivals_us[node] - write.at_us
             for node in self._receivers(write)
             if not self.was_separated(write.node, node, write.at_us, arrivals_us[node])
-        ]
-        return Distribution(times_us) if times_us else None
+        }
+        weighted_us = [(time_us, 1.0) for time_us in times_us.values()]
+        for cell in self.partial_cells:
+            weighted_us += cell.absent_times(times_us)
+        return Distribution(weighted_us) if weighted_us else None
 
 
 def _longest_wait_us(from_us: int, stored_us: Sequence[int | None]) -> int | None:

@@ -32,6 +32,7 @@ from hive.protocol.membership.hierarchy import SEATS
 from hive.protocol.state.place import Place as CellName
 from hive.wire.ids import PeerId
 
+from ..engine.partial_cells import PartialCell
 from ..engine.topology import Place
 from ..peers.faults.catalogue import Crash, Fault, NetworkFault
 from ..peers.world.case_fields import nodes_of
@@ -187,6 +188,23 @@ def absent_neighbours(running: Sequence[PlannedNode]) -> Iterator[tuple[int, int
         if node.counterpart is not None:
             cell = cells[Cell.of(running[node.counterpart].place)]
             yield position, node.counterpart, [each for each in cell if running[each].weight > 1]
+
+
+def partial_cells(running: Sequence[PlannedNode]) -> list[PartialCell]:
+    """The partial cells of one kind share its absent nodes evenly."""
+    cells = cells_of([node.place for node in running])
+    models = {
+        Cell.of(node.place): Cell.of(running[node.counterpart].place)
+        for node in running
+        if node.counterpart is not None
+    }
+    counts, found = Counter(models.values()), []
+    for cell, model in models.items():
+        members = [each for each in cells[model] if running[each].weight > 1]
+        absent_count = sum(running[each].weight - 1 for each in members) / counts[model]
+        if members:
+            found.append(PartialCell(cells[cell], cells[model], members, absent_count))
+    return found
 
 
 def _by_id(nodes: Sequence[PlannedNode], numbers: Sequence[int]) -> list[int]:

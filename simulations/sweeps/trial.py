@@ -39,7 +39,13 @@ from ..engine.topology import (
     matrix_of_round_trips,
 )
 from ..fleet.carrying import Plan, with_whole_cells
-from ..fleet.sample import PlannedNode, absent_neighbours, kinds_of_cells, require_cell_sizes
+from ..fleet.sample import (
+    PlannedNode,
+    absent_neighbours,
+    kinds_of_cells,
+    partial_cells,
+    require_cell_sizes,
+)
 from ..fleet.world import CLUSTER_FORMING_US, FleetWorld
 from ..nodes.captures.generator import draw_capture_script
 from ..nodes.coordination.faults import draw_fault_script
@@ -401,6 +407,7 @@ class Trial:
         self.world.watchers += [self.promises, Coverage(self.world)]
         self.world.listeners.append(self.promises)
         self.meter = Meter(self.world, self.promises)
+        self.meter.tracker.partial_cells = partial_cells(plan.nodes)
         self.governance: GovernanceWorkload | None = None
         if scenario.governance.voters:
             self.governance = GovernanceWorkload(self.world, scenario.governance, self.promises)

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from ..link_usage import ALL, DIRECTIONS, ROLES
-from ..scopes import SCOPES
+from ..scopes import SCOPES, SHARED
 from .statistics import Interval, interval
 
 Record = Mapping[str, Any]
@@ -108,7 +108,9 @@ _OTHER_TOPICS: Final = (
     ),
     tuple(figure for scope in SCOPES for figure in _scope(scope)),
     _details(
-        *_times("first write", "delivery", "first"), *_times("later writes", "delivery", "later")
+        *_times("shared delivery to most", SHARED, "delivery_to_most")[:1],
+        *_times("first write", "delivery", "first"),
+        *_times("later writes", "delivery", "later"),
     ),
     (
         Figure("revocations_issued", "revocations issued", ("revocations", "issued")),

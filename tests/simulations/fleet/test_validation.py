@@ -1,10 +1,10 @@
-"""Compares `whole_cells` with the whole run. The manual publishes the first test's figures."""
+"""Compares `whole_cells` with the whole run. The manual has a larger comparison."""
 
 import pytest
 
 from simulations.engine.runs.figures import values_of
 from simulations.sweeps.scenario import parse, with_settings
-from simulations.sweeps.trial import case_of, run
+from simulations.sweeps.trial import Trial, case_of, run
 
 pytestmark = pytest.mark.slow
 
@@ -72,9 +72,9 @@ def test_every_figure_that_the_shortcut_prints_is_within_a_quarter_of_the_whole_
     whole, short = (values_of(outcome.to_plain()["measurements"]) for outcome in outcomes)
     assert short == pytest.approx({key: whole[key] for key in short}, rel=0.25)
     assert short["writes_refused"] == whole["writes_refused"]
-    assert {"mean_sent_per_s", "mean_received_per_s"} <= set(short)
+    assert {"catch_up_p50_s", "mean_sent_per_s", "mean_received_per_s"} <= set(short)
     assert ("delivery_to_most_p50_ms" in short) == ("link_mbit_s" not in settings)
-    assert {"catch_up_p50_s", "converged_s", "peak_sent_per_s"} <= set(whole) - set(short)
+    assert {"catch_up_max_s", "converged_s", "peak_sent_per_s"} <= set(whole) - set(short)
 
 
 def test_a_seed_repeats_and_the_outcome_says_what_was_run():
@@ -90,9 +90,23 @@ def test_a_super_peer_of_a_partial_cell_receives_each_shared_write():
     settings = {"nodes": "120", "cells": "4", "whole_cells": "1", "shared_percent": "100"}
     without_outage = SCENARIO.partition("[[events]]")[0]
     scenario = with_settings(parse(without_outage, "validation"), settings | {"inject_s": "10"})
-    links = run(case_of(scenario, 2)).to_plain()["measurements"]["links"]
+    links = run(case_of(scenario, 2)).measurements.links.to_plain()
     member, super_peer = (
         links[role]["received"]["by_kind"]["push"]["mean_per_s"]
         for role in ("member", "cell_super_peer")
     )
     assert super_peer == pytest.approx(member, rel=0.2)
+
+
+def test_a_link_of_a_partial_cell_carries_the_load_of_its_absent_members():
+    scenario = with_settings(
+        parse(SMALL.partition("[[events]]")[0], "validation"),
+        {"whole_cells": "1", "link_mbit_s": "8", "warm_s": "3", "inject_s": "3", "writes": "6"},
+    )
+    trial = Trial(case_of(scenario, 1))
+    trial.run()
+    world, queues = trial.world, trial.world.shaper.queues()
+    sent_bytes = list(trial.meter.measurements((), None).bytes_per_node.values())
+    partial = [node.number for node in world.nodes if node.counterpart is not None]
+    busy_us = sum(queues[number][0].busy_us(world.now_us) for number in partial)
+    assert busy_us > sum(sent_bytes[number] for number in partial)  # a byte takes a microsecond
