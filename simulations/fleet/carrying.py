@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from hive.errors import ConfigError
 
-from ..peers.faults.catalogue import Fault, NetworkFault, NodeFault
+from ..peers.faults.catalogue import Crash, Fault, NetworkFault, NodeFault
 from ..peers.world.workload import Remember, Revoke, UserAction
 from .sample import Cell, PlannedNode, Sample, kinds_of_cells, sample_of
 from .settings import WHOLE_RUN_HINT
@@ -32,7 +32,8 @@ def with_whole_cells(plan: Plan, whole_count: int) -> Plan:
     speeds = [node.link_mbit_s for node in plan.nodes]
     kinds = kinds_of_cells([node.place for node in plan.nodes], speeds, whole_count, plan.faults)
     is_private = any(isinstance(deed, Remember) and not deed.is_common for deed in plan.deeds)
-    sample = sample_of(plan.nodes, kinds, has_private_writes=is_private)
+    has_restarts = any(isinstance(fault, Crash) for fault in plan.faults)
+    sample = sample_of(plan.nodes, kinds, has_private_writes=is_private, has_restarts=has_restarts)
     carriers = _Carriers(plan.nodes, sample)
     deeds = tuple(map(carriers.carry, plan.deeds))
     counterparts = {number: carriers.positions[of] for number, of in sample.counterparts.items()}

@@ -6,6 +6,7 @@ only these nodes run:
 
 - Its super-peers, through which shared writes cross between cells.
 - Its issuers, which attest freshness.
+- If nodes restart, their bootstrap nodes. With others in their place, they would rejoin sooner.
 - If there are private writes, the highest node of each organisation. A private namespace has its
   own tree, in which a node's parent has a higher id. So the tree must leave the cell at this node.
 
@@ -34,7 +35,7 @@ from hive.wire.ids import PeerId
 
 from ..engine.partial_cells import PartialCell
 from ..engine.topology import Place
-from ..peers.faults.catalogue import Crash, Fault, NetworkFault
+from ..peers.faults.catalogue import SEED_COUNT, Crash, Fault, NetworkFault
 from ..peers.world.case_fields import nodes_of
 from ..peers.world.federation import Org
 from .settings import CELL_SIZE_MAX, WHOLE_RUN_HINT
@@ -152,7 +153,11 @@ def _targets(faults: Sequence[Fault]) -> Iterator[tuple[Fault, set[int]]]:
 
 
 def sample_of(
-    nodes: Sequence[PlannedNode], kinds: Sequence[Kind], *, has_private_writes: bool
+    nodes: Sequence[PlannedNode],
+    kinds: Sequence[Kind],
+    *,
+    has_private_writes: bool,
+    has_restarts: bool,
 ) -> Sample:
     """The nodes that run. The ordinary members of the whole cells stand for the absent ones."""
     cells = cells_of([node.place for node in nodes])
@@ -161,6 +166,9 @@ def sample_of(
     for cell, numbers in cells.items():
         super_peers[cell], highest = _super_peers_and_highest([nodes[each] for each in numbers])
         needed.update(super_peers[cell], highest if has_private_writes else ())
+    if has_restarts:
+        incomplete = {cell for kind in kinds for cell in kind.partial}
+        needed.update(x.number for x in nodes[:SEED_COUNT] if Cell.of(x.place) in incomplete)
     weights = dict.fromkeys(needed, 1.0)
     counterparts: dict[int, int] = {}
     for whole, partial in kinds:

@@ -26,6 +26,8 @@ from ..world.simulation import World
 DRIFT_PPM_MAX: Final = 100_000
 GOODBYE_US: Final = 750 * MILLISECOND_US
 """How long a node keeps running after it announces its departure, as a real node does."""
+SEED_COUNT: Final = 8
+"""A node that restarts has the addresses of this many of the first nodes."""
 WHOLE_COUNT: Final = 1 << 20
 """A number of batches that no disk's queue reaches, so that a clean shutdown saves them all."""
 
@@ -434,7 +436,7 @@ def start_again(world: World, node: Node) -> None:
     """Restarts a stopped node and lets it rejoin, unless an active fault keeps it down."""
     if node.is_up or any(fault.keeps_down for fault in node.troubles):
         return
-    others = [n.identity.endpoint for n in world.nodes if n is not node][:8]
+    others = [n.identity.endpoint for n in world.nodes if n is not node][:SEED_COUNT]
     world.start(node, others)
     world.note("restarted" if node.boot > 1 else "arrived late")
 

@@ -11,6 +11,7 @@ from hive.errors import ConfigError
 from hive.protocol.connections.handshake import own_member
 from hive.protocol.membership.election import elect
 from hive.protocol.membership.hierarchy import SEATS
+from simulations.peers.faults.catalogue import SEED_COUNT
 from simulations.peers.world.federation import own_node
 from simulations.peers.world.workload import Remember, Revoke
 from simulations.sweeps.scenario import load, parse, with_settings
@@ -61,12 +62,13 @@ def whole():
 
 
 @pytest.mark.parametrize("shared_percent", [50, 100])
-def test_a_partial_cell_runs_its_super_peers_issuers_and_the_tops_of_private_trees(
+def test_a_partial_cell_runs_its_super_peers_issuers_seeds_and_the_tops_of_private_trees(
     whole, shared_percent
 ):
     running = cells_of(Trial(case(shared_percent=str(shared_percent))))
     for name, cell in cells_of(whole).items():
         expected = [*super_peers(cell), *(node for node in cell if node.identity.is_issuer)]
+        expected += (node for node in cell if node.number < SEED_COUNT)
         if shared_percent < 100:
             expected += {x.identity.org: x for x in sorted(cell, key=lambda x: x.id)}.values()
         assert names(running[name]) == names(cell if name in WHOLE else expected)
