@@ -309,7 +309,11 @@ class Runner:
             self._claims.doubt_all()
             await self._settler.settle()
             self._shared.note_lost_disk(step.node)  # a new identity drops the open invites
-        return await recover(self._session, self._settler, self._backups, step)
+        began_ms = self._world.now_ms
+        outcome = await recover(self._session, self._settler, self._backups, step)
+        if outcome == "done" and self._world.node(step.node).projects.disk_lost_ms >= began_ms:
+            self._shared.end_invites_of(step.node)
+        return outcome
 
     async def _hand_over(self, step: Step) -> str:
         """The operator first clears what would stop the retirement, as its plan asks."""

@@ -71,6 +71,13 @@ class SharedState:
         self._live = [pair for pair in self._live if not self._copies.is_lost(pair[1])]
         self._ended = [pair for pair in self._ended if not self._copies.is_lost(pair[1])]
 
+    def end_invites_of(self, node: str) -> None:
+        """A node that starts on a new disk cancels its open invites and requests everywhere."""
+        for topic, name in list(self._live):
+            if self._makers[name] == node and isinstance(self._topics[topic], Invites):
+                self._live.remove((topic, name))
+                self._ended.append((topic, name))
+
     def note_restore(self, node: str) -> None:
         """A restore in place keeps the state, but not invites or the memories that no peer has."""
         for topic, name in self._live:
@@ -168,18 +175,15 @@ class SharedState:
         if not homes.backup_folder(machine).exists():
             await homes.back_up(machine)
         identity = world.node(node).own.inception.hex()
-        made_there = [pair for pair in self._live if self._makers[pair[1]] == node]
         if is_in_place:  # it drops the memories that no peer has
+            made_there = [pair for pair in self._live if self._makers[pair[1]] == node]
             memories = {name for topic, name in made_there if topic == "subject"}
             self._may_be_lost |= memories & self._unsettled
             await homes.restore_original(machine)
         else:
             await self._quiesce()
             await homes.lose_disk(machine)
-            for topic, name in made_there:
-                if isinstance(self._topics[topic], Invites):
-                    self._live.remove((topic, name))
-                    self._ended.append((topic, name))
+            self.end_invites_of(node)
         await world.settle()
         await self._session.call(node, "revoke", name=identity, reason="retired", wait_s=1)
         await self._quiesce()
