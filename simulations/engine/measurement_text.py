@@ -81,7 +81,8 @@ def _catch_up_or_none(data: Figures) -> str:
 
 def cost_rows(data: Figures) -> Iterator[Row]:
     """The traffic and signatures of the mean node."""
-    for direction in DIRECTIONS if "bytes_by_kind_per_s" in data else ():
+    has_kinds = "links" in data and "by_kind" in data["links"][ALL]["sent"]
+    for direction in DIRECTIONS if has_kinds else ():
         largest = islice(data["links"][ALL][direction]["by_kind"].items(), KINDS_SHOWN)
         kinds = (f"{kind} {kilobytes(rate.get('mean_per_s'))}" for kind, rate in largest)
         yield f"kB/s {direction}, by kind", ", ".join(kinds) or "none"

@@ -197,4 +197,4 @@ def test_ten_thousand_nodes_in_five_regions_need_about_six_hundred():
     sizes = sorted(map(len, cells_of(Trial(case_of(load(str(FIVE_REGIONS)), 0))).values()))
     assert len(sizes) == 80
     assert sizes[-2] > 120
-    assert sizes[-3] <= 6
+    assert sizes[-3] <= 6 + 2  # a cell has up to two of the bootstrap nodes

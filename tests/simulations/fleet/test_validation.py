@@ -82,7 +82,7 @@ def test_a_seed_repeats_and_the_outcome_says_what_was_run():
     first, second = (outcome_of(whole_cells="1", **brief) for _ in range(2))
     assert first.digest == second.digest
     assert (first.shape["nodes"], first.shape["cells"], first.shape["whole_cells"]) == (48, 3, 2)
-    assert 2 * 16 + 3 <= first.shape["nodes_run"] <= 2 * 16 + 6
+    assert 2 * 16 + 3 <= first.shape["nodes_run"] <= 2 * 16 + 6 + 2  # two are bootstrap nodes
 
 
 def test_a_super_peer_of_a_partial_cell_receives_each_shared_write():
