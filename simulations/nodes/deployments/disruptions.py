@@ -14,6 +14,7 @@ import trio
 
 from hive.errors import HiveError
 from hive.node.monitoring import health
+from hive.node.monitoring.federation.recovery import unconfirmed_members
 from hive.trust.identity.clones import clones_in
 
 from .. import operators
@@ -76,17 +77,30 @@ class Disruptions:
         return "done"
 
     async def invite_restored_standbys(self) -> None:
-        """A restored node has a new identity, which needs an invite once the key has changed."""
+        """Follows `hive doctor` once the key has changed.
+
+        A restored node has a new identity, which needs an invite. So does a standby whose invite
+        the first node has lost in a revert.
+        """
         if not self._has_rotated:
             return
         world = self._world
         first = world.node(FOUNDER)
         restored = {record.inception for record in clones_in(first.trust, first.own.org)}
         for node in self._session.deployment.issuers[1:]:
-            if (identity := world.node(node).own.inception) in restored - self._invited:
+            identity = world.node(node).own.inception
+            if identity in restored - self._invited or await self._lost_its_inviter(node):
                 self._invited.add(identity)
+                if unconfirmed_members(first)[0]:
+                    await self._session.call(FOUNDER, "confirm_revocations")
                 await operators.promote(world.machines[FOUNDER], world.machines[node])
                 await world.settle()
+
+    async def _lost_its_inviter(self, node: str) -> bool:
+        if not self._world.node(FOUNDER).projects.reverted_ms:
+            return False
+        findings = (await self._session.call(node, "doctor"))["findings"]
+        return any(finding["code"] == "issuer_rotated" for finding in findings)
 
     async def _run_with_clients(self, step: Step) -> None:
         world = self._world
