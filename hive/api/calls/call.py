@@ -895,7 +895,11 @@ class Call:
 
     def _joins_group(self, drafts: Sequence[Draft]) -> bool:
         """Whether a write should wait for concurrent ones. A forget never does, and neither does a
-        write under the lock that a forget needs."""
+        write that holds the lock that a forget needs.
+
+        A pool's puts share that lock (see `KeyGroups`), and do join. Otherwise they would hold it
+        for more rounds of staging.
+        """
         if len(drafts) > BULK_COUNT or not self.node.driver.is_grouping:
             return False
         editing = self.shared.editing
