@@ -34,8 +34,8 @@ def sample_text(shape: Mapping[str, int]) -> str:
     return (
         f"{shape['nodes_run']:,} of {shape['nodes']:,} nodes were run, with "
         f"{shape['whole_cells']:,} of {shape['cells']:,} cells whole. Means and counts of nodes "
-        "are scaled up. Peaks, the slowest times, false deaths, the kinds of traffic and most "
-        "delivery times are left out: a run with --set whole_cells=0 gives them."
+        "are scaled up. Peaks, false deaths, the kinds of traffic and most percentiles of times "
+        "are left out: a run with --set whole_cells=0 gives them."
     )
 
 
@@ -124,7 +124,7 @@ def catch_up_text(catch_up: Figures) -> str:
     parts = []
     if catch_up["timed"]:
         is_known = percentiles_text(catch_up, "s")
-        parts.append(_times_text(catch_up, "s") if is_known else "too few nodes ran to time it")
+        parts.append(_times_text(catch_up, "s") if is_known else "left out by whole_cells")
     if catch_up["unfinished"]:
         parts.append(f"{catch_up['unfinished']:,} had not finished when the run ended")
     if "missed_writes_max" in catch_up:

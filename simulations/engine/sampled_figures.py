@@ -19,7 +19,7 @@ _KEPT: Final = r"""
     \.duration_s$
     | \.writes\. | _refused_s$ | ^\.undelivered\.
     | \.delivery\.never_delivered
-    | \.catch_up\.(timed | unfinished | p50_s | p50_error_s)$
+    | \.catch_up\.(timed | unfinished)$
     | ^\.recoveries\.(fault | ended_s)$
     | ^\.congestion\.is_too_slow$
     | ^\.bytes_per_node\.mean_per_s$
@@ -33,11 +33,14 @@ _SHARED_DELIVERY: Final = r"^\.shared\.delivery_to_most\.(timed | p50_\w+)$"
 """Not on limited links, where the first hops that an absent writer skips are slow."""
 _ALL_DELIVERY: Final = r"^(\.shared)?\.delivery_to_most\.(timed | p50_\w+)$"
 """Only if all writes are shared, because a private tree has too few nodes."""
+_CATCH_UP: Final = r"\.catch_up\.p90_\w+$"
+"""Not after an outage, where it depends on which of a few nodes dials first. The median is left out
+too: about half of the nodes wait for one more round of reconciliation, so it jumps."""
 
 
-def only_validated(figures: Mapping[str, Any]) -> dict[str, Any]:
+def only_validated(figures: Mapping[str, Any], *, has_outage: bool) -> dict[str, Any]:
     """A copy of `Measurements.to_plain` with only those figures."""
-    patterns = [_KEPT]
+    patterns = [_KEPT] if has_outage else [_KEPT, _CATCH_UP]
     if "congestion" not in figures:
         patterns.append(_SHARED_DELIVERY if PRIVATE in figures else _ALL_DELIVERY)
     return _select(figures, "", re.compile("|".join(patterns), re.VERBOSE))

@@ -21,7 +21,7 @@ SIDE_BY_SIDE_MAX: Final = 4
 """Up to this many combinations are the columns of one table."""
 COMPARED: Final = (
     *("writes_refused", "never_delivered", "delivery_to_most_p50_ms", "delivery_max_ms"),
-    *("catch_up_p50_s", "catch_up_max_s", "false_deaths", "converged_s"),
+    *("catch_up_p50_s", "catch_up_p90_s", "catch_up_max_s", "false_deaths", "converged_s"),
     *("mean_sent_per_s", "peak_sent_per_s"),
 )
 """The figures by which a summary compares the combinations."""

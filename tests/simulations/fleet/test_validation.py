@@ -72,9 +72,9 @@ def test_every_figure_that_the_shortcut_prints_is_within_a_quarter_of_the_whole_
     whole, short = (values_of(outcome.to_plain()["measurements"]) for outcome in outcomes)
     assert short == pytest.approx({key: whole[key] for key in short}, rel=0.25)
     assert short["writes_refused"] == whole["writes_refused"]
-    assert {"catch_up_p50_s", "mean_sent_per_s", "mean_received_per_s"} <= set(short)
+    assert {"mean_sent_per_s", "mean_received_per_s"} <= set(short)
     assert ("delivery_to_most_p50_ms" in short) == ("link_mbit_s" not in settings)
-    assert {"catch_up_max_s", "converged_s", "peak_sent_per_s"} <= set(whole) - set(short)
+    assert {"catch_up_p50_s", "converged_s", "peak_sent_per_s"} <= set(whole) - set(short)
 
 
 def test_a_seed_repeats_and_the_outcome_says_what_was_run():
