@@ -634,7 +634,8 @@ class Trial:
         for node in world.nodes:
             world.links.note_drops(node)
             note_rings(world, node)
-        traffic = world.network.traffic_table()
+        nodes_run = self._nodes_run()
+        traffic = {} if nodes_run else world.network.traffic_table()  # it cannot be scaled up
         revoked = [fault.node for fault in self.case.faults if isinstance(fault, PartialView)]
         revoked += [deed.of for deed in self.case.deeds if isinstance(deed, Revoke)]
         return Outcome(
@@ -651,7 +652,7 @@ class Trial:
             cpu_s=cpu_s,
             traffic={pair: row.bytes_count for pair, row in traffic.items()},
             years=tuple(self.years.years) if self.years else (),
-            shape=shape_of(self.case.scenario) | self._nodes_run(),
+            shape=shape_of(self.case.scenario) | nodes_run,
             level=self.case.scenario.world.level,
             measurements=self.meter.measurements(self.case.fault_spans(), converged_us, revoked),
         )

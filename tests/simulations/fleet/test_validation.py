@@ -81,6 +81,7 @@ def test_a_seed_repeats_and_the_outcome_says_what_was_run():
     brief = {"warm_s": "5", "inject_s": "4", "events.1.at_s": "1", "events.1.for_s": "2"}
     first, second = (outcome_of(whole_cells="1", **brief) for _ in range(2))
     assert first.digest == second.digest
+    assert first.traffic == {}
     assert (first.shape["nodes"], first.shape["cells"], first.shape["whole_cells"]) == (48, 3, 2)
     assert 2 * 16 + 3 <= first.shape["nodes_run"] <= 2 * 16 + 6 + 2  # two are bootstrap nodes
 
