@@ -87,8 +87,6 @@ class Recovery:
     name: str
     agreed_us: int | None
     """From then until all nodes were running and agreed on the membership, if they did."""
-    is_outage: bool = False
-    """Whether one of the faults had stopped a node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,8 +171,7 @@ class Measurements:
     def to_plain(self) -> dict[str, Any]:
         """The summary for JSON."""
         data = self._figures()
-        has_outage = any(recovery.is_outage for recovery in self.recoveries)
-        return only_validated(data, has_outage=has_outage) if self.is_sampled else data
+        return only_validated(data) if self.is_sampled else data
 
     def _figures(self) -> dict[str, Any]:
         data: dict[str, Any] = {"duration_s": self.duration_us / SECOND_US}

@@ -91,7 +91,6 @@ class RecoveryMeter:
                 at_us - start_us,
                 ", ".join(ending.names),
                 None if ending.agreed_at_us is None else ending.agreed_at_us - at_us,
-                is_outage=bool(ending.separated.nodes),
             )
             for at_us, ending in self._endings.items()
         ]

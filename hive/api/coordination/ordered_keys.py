@@ -22,6 +22,7 @@ from hive.memory.deltas.bodies import TARGET_COUNT_MAX, Content
 from hive.memory.deltas.delta import ACTION_OF, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
+from hive.node import clocks
 from hive.node.concurrency.pacing import paced_map
 from hive.node.coordination.outcomes import removal_record
 from hive.node.coordination.requests import Ordering, is_coordinated
@@ -43,6 +44,7 @@ ARRIVAL_S_MAX: Final = 10
 OVERWRITTEN_ARRIVAL_S_MAX: Final = 1
 """A put without a condition builds on the key's value if that comes soon, and else goes ahead."""
 COPY_WAIT_S_MAX: Final = 10
+_ENDED_EARLY: Final = "this write expired or was forgotten before it could be committed"
 
 
 class OrderedKeys:
@@ -100,6 +102,8 @@ class OrderedKeys:
         for content, draft in puts:
             kinds[draft.kind] = None
             value = None if content.key is None else self._table.values[content.key]
+            if value and 0 < content.expires_at_ms <= clocks.now_ms():
+                raise self._table.ordering.unavailable(_ENDED_EARLY, False)
             if value and (value.held or value.is_missing):
                 kinds[Kind.SUPERSEDE] = None
                 org = value.held and node.trust.org_of(RecordId(value.held.delta.header.leaf))
@@ -123,6 +127,9 @@ class OrderedKeys:
             for held in stored
             if (content := views.content_in(held.delta)) and content.key is not None
         }
+        if self._table.values.keys() - versions.keys() and any(map(_is_erased_version, stored)):
+            # Its key was erased with its text. Without a swap, that key keeps its previous value.
+            raise self._table.ordering.unavailable(_ENDED_EARLY, False)
         if versions:
             await self._await_second_copy(tuple(each.delta.id for each in versions.values()))
             await self._table.swap(
@@ -172,6 +179,10 @@ class OrderedKeys:
             if isinstance(await node.driver.ask(command), Durable):
                 return
         raise ordering.unavailable("too few holders stored the new version", False)
+
+
+def _is_erased_version(held: Held) -> bool:
+    return held.delta.header.kind in (Kind.MEMORY, Kind.SUPERSEDE) and not held.delta.body
 
 
 async def ordered_versions(call: Call, namespace: str, keys: Sequence[str]) -> list[Held | None]:

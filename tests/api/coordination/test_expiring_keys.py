@@ -2,6 +2,8 @@
 
 import pytest
 
+from hive.api.coordination.ordered_keys import OrderedKeys
+from hive.errors import QuorumNotMet
 from simulations.nodes.coordination.templates import NAMESPACE, coordinate
 
 pytestmark = pytest.mark.integration
@@ -29,5 +31,33 @@ def test_earlier_versions_leave_the_files_soon_after_the_disk_recovers(in_world,
         await world.advance(15)
         await world.call(HOLDER, "compact")
         assert not world.files_containing(HOLDER, EARLIER)
+
+    in_world(scenario, setup=coordinate)
+
+
+async def wait_for_expiry(world, *arguments):
+    await world.advance(1.5)
+
+
+async def forget_stored(world, ids):
+    await world.call(WRITER, "forget", ids=[id.hex() for id in ids])
+
+
+@pytest.mark.parametrize(
+    ("step_name", "before"), [("await_values", wait_for_expiry), ("commit_writes", forget_stored)]
+)
+def test_a_put_that_ends_before_its_commit_is_refused(in_world, monkeypatch, step_name, before):
+    async def scenario(world):
+        step = getattr(OrderedKeys, step_name)
+
+        async def delayed(ordered, *arguments, **options):
+            monkeypatch.setattr(OrderedKeys, step_name, step)
+            await before(world, *arguments)
+            await step(ordered, *arguments, **options)
+
+        monkeypatch.setattr(OrderedKeys, step_name, delayed)
+        items = [{"text": "Open", "key": "door", "ttl_s": 1}]
+        with pytest.raises(QuorumNotMet, match="before it could be committed"):
+            await world.call(WRITER, "remember_many", items=items, namespace=NAMESPACE)
 
     in_world(scenario, setup=coordinate)
