@@ -34,8 +34,8 @@ def sample_text(shape: Mapping[str, int]) -> str:
     return (
         f"{shape['nodes_run']:,} of {shape['nodes']:,} nodes were run, with "
         f"{shape['whole_cells']:,} of {shape['cells']:,} cells whole. Means and counts of nodes "
-        "are scaled up. Peaks, false deaths, the kinds of traffic and most percentiles of times "
-        "are left out: a run with --set whole_cells=0 gives them."
+        "are scaled up. Recovery times, most delivery times, peaks, false deaths and the kinds "
+        "of traffic are left out: a run with --set whole_cells=0 gives them."
     )
 
 

@@ -5,6 +5,9 @@ listed here is left out, so a new one is printed only after it has been compared
 
 No maximum is listed, because a maximum over some nodes is no estimate of the maximum over all. That
 also rules out the time until the last holder has a write, and until the last node agrees.
+
+No catch-up time is listed either. The nodes of a cell catch up together, whenever a few retry
+timers let them, so two whole cells are too small a sample.
 """
 
 from __future__ import annotations
@@ -33,14 +36,11 @@ _SHARED_DELIVERY: Final = r"^\.shared\.delivery_to_most\.(timed | p50_\w+)$"
 """Not on limited links, where the first hops that an absent writer skips are slow."""
 _ALL_DELIVERY: Final = r"^(\.shared)?\.delivery_to_most\.(timed | p50_\w+)$"
 """Only if all writes are shared, because a private tree has too few nodes."""
-_CATCH_UP: Final = r"\.catch_up\.p90_\w+$"
-"""Not after an outage, where it depends on which of a few nodes dials first. The median is left out
-too: about half of the nodes wait for one more round of reconciliation, so it jumps."""
 
 
-def only_validated(figures: Mapping[str, Any], *, has_outage: bool) -> dict[str, Any]:
+def only_validated(figures: Mapping[str, Any]) -> dict[str, Any]:
     """A copy of `Measurements.to_plain` with only those figures."""
-    patterns = [_KEPT] if has_outage else [_KEPT, _CATCH_UP]
+    patterns = [_KEPT]
     if "congestion" not in figures:
         patterns.append(_SHARED_DELIVERY if PRIVATE in figures else _ALL_DELIVERY)
     return _select(figures, "", re.compile("|".join(patterns), re.VERBOSE))

@@ -3,19 +3,16 @@
 from dataclasses import replace
 
 from simulations.engine.measurement_text import text_rows
-from simulations.engine.measurements import CatchUp, Congestion, Measurements, Recovery, WriteResult
+from simulations.engine.measurements import CatchUp, Congestion, Measurements, WriteResult
 from simulations.engine.runs.figures import values_of
 from simulations.engine.scopes import PRIVATE, SHARED
 
 SHARED_WRITES = [WriteResult(0, delivery_us=9_000, most_holders_us=5_000, scope=SHARED)] * 40
 PRIVATE_WRITES = [WriteResult(0, delivery_us=2_000, most_holders_us=1_000, scope=PRIVATE)] * 60
-OUTAGE = Recovery(0, "outage", None, is_outage=True)
-PARTITION = Recovery(0, "partition", None)
 SAMPLED = Measurements(
     duration_us=1_000_000,
     writes=SHARED_WRITES,
     catch_ups=[CatchUp(0, 3, 2_000_000)] * 40,
-    recoveries=[PARTITION],
     converged_us=3_000_000,
     false_death_count=0,
     signatures_made_per_node={"node": 1},
@@ -23,7 +20,7 @@ SAMPLED = Measurements(
 )
 
 
-def test_counts_and_two_percentiles_are_kept():
+def test_counts_and_the_median_delivery_are_kept():
     assert values_of(SAMPLED.to_plain()) == {
         "writes_accepted": 40,
         "writes_refused": 0,
@@ -31,7 +28,6 @@ def test_counts_and_two_percentiles_are_kept():
         "delivery_to_most_p50_ms": 5,
         "shared_delivery_to_most_p50_ms": 5,
         "shared_refused": 0,
-        "catch_up_p90_s": 2,
         "catch_up_unfinished": 0,
     }
 
@@ -46,9 +42,4 @@ def test_limited_links_have_a_verdict_and_no_delivery_times():
     figures = replace(SAMPLED, congestion=Congestion(0.95, 1, 0)).to_plain()
     assert figures["congestion"] == {"is_too_slow": True}
     assert not [key for key in values_of(figures) if "delivery" in key]
-    assert dict(text_rows(figures))["time to catch up"] == "p90 2 s (40 timed)"
-
-
-def test_the_catch_up_is_left_out_after_an_outage():
-    figures = replace(SAMPLED, recoveries=[PARTITION, OUTAGE]).to_plain()
     assert dict(text_rows(figures))["time to catch up"] == "left out by whole_cells"
