@@ -135,6 +135,8 @@ class Link:
             if not has_passed:
                 if passed_us := self._pass_line(target, len(packet), due_us, is_up=False):
                     self._queue(passed_us, target, packet, has_passed=True)
+                else:
+                    self.counts[f"bytes_to_{target}"] -= len(packet)
                 continue
             try:
                 os.write(self._fds[target], packet)
