@@ -12,7 +12,9 @@ from simulations.nodes.session import Mismatch, Session
 def test_p11_counts_only_after_an_erasure_or_as_a_violation(monkeypatch):
     observer = SimpleNamespace(on_write=[])
     monkeypatch.setattr("simulations.nodes.session.Observer", lambda world: observer)
-    world = SimpleNamespace(awake_us=0, machines={}, on_add=[], sent_bytes=dict)
+    world = SimpleNamespace(
+        awake_us=0, machines={}, on_add=[], on_reconnect=[], on_repair=[], sent_bytes=dict
+    )
     session = Session(world, SimpleNamespace(checked=Counter()))
     session.expect("P11", "a", "erased text in the files", [], [])
     assert session.report.checked["P11"] == 0
