@@ -74,6 +74,10 @@ class Congestion:
         self._any_catching_up_until_us = now_us + LINGER_US
         self._catching_up_until.put(namespace, now_us + LINGER_US)
 
+    def is_catching_up(self, namespace: str, now_us: int) -> bool:
+        """Whether reconciliation has just brought such a delta of the namespace."""
+        return now_us < (self._catching_up_until.get(namespace) or 0)
+
     def load(self, now_us: int) -> Load:
         meter = self._ports.meter
         is_behind = self._line.busy_until_us > now_us + LINGER_US or self.backlog_count(now_us) > 0
@@ -103,8 +107,8 @@ class Congestion:
         """Whether pushes under load will probably bring what this node lacks."""
         if namespace is None:
             return self._ports.meter.spacing_us > 0 and now_us >= self._any_catching_up_until_us
-        from_us = self._catching_up_until.get(namespace) or 0
-        return from_us <= now_us < (self._delivering_until.get(namespace) or 0)
+        is_flowing = now_us < (self._delivering_until.get(namespace) or 0)
+        return is_flowing and not self.is_catching_up(namespace, now_us)
 
     def _has_pushes_in_flight(self, now_us: int) -> bool:
         return any(
