@@ -148,7 +148,7 @@ def _sweep_text(summary: Any, data: dict[str, Any]) -> list[str]:
     by_setting = module("sweeps.by_setting")
     head = [*groups[0].settings, *by_setting.COLUMNS]
     seed_count = sum(len(group.seeds) for group in groups)
-    notes = [*by_setting.slow_link_notes(groups), *by_setting.sample_notes(groups)]
+    notes = [*by_setting.link_notes(groups), *by_setting.sample_notes(groups)]
     parts = [
         "\n".join([*by_setting.comparison(groups), *notes]),
         *map(table, by_setting.measurement_tables(groups, with_details=False)),

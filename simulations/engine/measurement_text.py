@@ -34,8 +34,9 @@ def sample_text(shape: Mapping[str, int]) -> str:
     return (
         f"{shape['nodes_run']:,} of {shape['nodes']:,} nodes were run, with "
         f"{shape['whole_cells']:,} of {shape['cells']:,} cells whole. Means and counts of nodes "
-        "are scaled up. Recovery times, most delivery times, peaks, false deaths and the kinds "
-        "of traffic are left out: a run with --set whole_cells=0 gives them."
+        "are scaled up, and the guarantees are checked only on the nodes that ran. Figures that "
+        "could be over 25% wrong, such as peaks, tails and false deaths, are left out: a run with "
+        "--set whole_cells=0 gives them."
     )
 
 
@@ -135,16 +136,11 @@ def catch_up_text(catch_up: Figures) -> str:
 def _congestion_rows(congestion: Figures) -> Iterator[Row]:
     if congestion["is_too_slow"]:
         yield "links", "too slow for this load: raise link_mbit_s, or write less"
-    if "busiest_link_percent" not in congestion:
-        return
-    yield (
-        "busiest link",
-        f"in use for {congestion['busiest_link_percent']:.0f}% of the inject phase",
-    )
-    yield (
-        "dropped by full queues",
-        f"{congestion['dropped_datagrams']:,} datagrams, {congestion['dropped_frames']:,} frames",
-    )
+    if (percent := congestion.get("busiest_link_percent")) is not None:
+        yield "busiest link", f"in use for {percent:.0f}% of the inject phase"
+    if "dropped_frames" in congestion:
+        datagram_count, frame_count = congestion["dropped_datagrams"], congestion["dropped_frames"]
+        yield "dropped by full queues", f"{datagram_count:,} datagrams, {frame_count:,} frames"
 
 
 def _write_rows(data: Figures) -> Iterator[Row]:

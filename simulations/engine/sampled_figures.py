@@ -3,11 +3,9 @@
 Each was within 25% of a whole run in the comparison of docs/simulate/large.md. A figure that is not
 listed here is left out, so a new one is printed only after it has been compared too.
 
-No maximum is listed, because a maximum over some nodes is no estimate of the maximum over all. That
-also rules out the time until the last holder has a write, and until the last node agrees.
-
-No catch-up time is listed either. The nodes of a cell catch up together, whenever a few retry
-timers let them, so two whole cells are too small a sample.
+A maximum over some nodes is no estimate of the maximum over all. That rules out peaks, the time
+until the last holder has a write, and the time until the last node agrees. The busiest link is the
+exception, because it is a super-peer's, and all super-peers run.
 """
 
 from __future__ import annotations
@@ -18,31 +16,39 @@ from typing import Any, Final
 
 from .scopes import PRIVATE
 
-_KEPT: Final = r"""
+_ALWAYS: Final = r"""
     \.duration_s$
     | \.writes\. | _refused_s$ | ^\.undelivered\.
     | \.delivery\.never_delivered
     | \.catch_up\.(timed | unfinished)$
     | ^\.recoveries\.(fault | ended_s)$
-    | ^\.congestion\.is_too_slow$
-    | ^\.bytes_per_node\.mean_per_s$
+    | ^\.congestion\.(is_too_slow | busiest_link_percent)$
+    | ^\.timeline\.(step_s$ | faults\. | intervals\.at_s$)
+"""
+"""Matches the path of a figure in JSON, such as `.congestion.is_too_slow`."""
+_MEAN_TRAFFIC: Final = r"""
+    ^\.bytes_per_node\.mean_per_s$
     | ^\.links\.\w+\.nodes$
     | ^\.links\.all\.\w+\.mean_per_s$
     | ^\.links\.cluster_super_peer\.sent\.mean_per_s$
-    | ^\.timeline\.(step_s$ | faults\. | intervals\.at_s$)
 """
-"""Matches the path of a figure in JSON, such as `.links.all.sent.mean_per_s`."""
+"""Not on limited links, where late pushes cause duplicates that two whole cells cannot predict."""
 _SHARED_DELIVERY: Final = r"^\.shared\.delivery_to_most\.(timed | p50_\w+)$"
 """Not on limited links, where the first hops that an absent writer skips are slow."""
 _ALL_DELIVERY: Final = r"^(\.shared)?\.delivery_to_most\.(timed | p50_\w+)$"
 """Only if all writes are shared, because a private tree has too few nodes."""
+_MEDIAN_CATCH_UP: Final = r"\.catch_up\.p50_\w+$"
+"""Only for shared writes after partitions. After an outage, each cell rejoins in its own time."""
 
 
 def only_validated(figures: Mapping[str, Any]) -> dict[str, Any]:
     """A copy of `Measurements.to_plain` with only those figures."""
-    patterns = [_KEPT]
+    patterns, is_all_shared = [_ALWAYS], PRIVATE not in figures
     if "congestion" not in figures:
-        patterns.append(_SHARED_DELIVERY if PRIVATE in figures else _ALL_DELIVERY)
+        patterns += [_MEAN_TRAFFIC, _ALL_DELIVERY if is_all_shared else _SHARED_DELIVERY]
+    faults = {fault["name"].partition(":")[0] for fault in figures["timeline"]["faults"]}
+    if is_all_shared and faults == {"partition"}:
+        patterns.append(_MEDIAN_CATCH_UP)
     return _select(figures, "", re.compile("|".join(patterns), re.VERBOSE))
 
 

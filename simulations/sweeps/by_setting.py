@@ -222,15 +222,17 @@ def sample_notes(groups: Sequence[SettingSummary]) -> list[str]:
     return [f"{_label(group, varied)}: {group.sample}" for group in groups if group.sample]
 
 
-def slow_link_notes(groups: Sequence[SettingSummary]) -> list[str]:
-    """Names the groups in which a link was too slow for the load."""
+def link_notes(groups: Sequence[SettingSummary]) -> list[str]:
+    """For each group with limited links, whether they carried the load."""
     notes = []
     for group in groups:
-        loads = (record.get("congestion", {}) for record in group.records.values())
-        if count := sum(load.get("is_too_slow", False) for load in loads):
-            label = _label(group, _varied_keys(groups))
-            seeds = f"{count} of {len(group.seeds)} seeds" + (label and f" with {label}")
-            notes.append(f"The links were too slow for the load in {seeds}.")
+        label = _label(group, _varied_keys(groups))
+        of_all = f"of {len(group.seeds)} seeds" + (label and f" with {label}")
+        loads = [each["congestion"] for each in group.records.values() if "congestion" in each]
+        if slow_count := sum(load["is_too_slow"] for load in loads):
+            notes.append(f"The links were too slow for the load in {slow_count} {of_all}.")
+        elif loads and not group.failed:
+            notes.append(f"The links carried the load in {len(loads)} {of_all}.")
     return notes
 
 

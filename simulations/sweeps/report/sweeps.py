@@ -14,10 +14,10 @@ from ...engine.runs.rows import Results
 from ..by_setting import (
     COLUMNS,
     comparison,
+    link_notes,
     measurement_tables,
     records_of,
     sample_notes,
-    slow_link_notes,
 )
 from .pages import Section, Table, counted
 from .plots import COLOURS, ERROR_BARS, Chart, Series, plots_of, stacked_svg
@@ -36,6 +36,7 @@ LINK_PANELS: Final = {
     "Catch-up, s": ("catch_up_p50_s", "catch_up_p90_s", "catch_up_max_s"),
     "Delivery, ms": ("delivery_to_most_p50_ms", "delivery_to_most_p90_ms", "delivery_max_ms"),
     "False deaths": ("false_deaths",),
+    "Busiest link, % used": ("busiest_link_percent",),
 }
 """The parts of the plot against the link speed, and the figures in each."""
 
@@ -51,7 +52,7 @@ def sweeps(results: Results) -> Section:
     for grid in _grids(groups):
         summaries = [group.summary for group in grid]
         tables += [Table(head, rows) for head, *rows in measurement_tables(summaries)]
-        findings += [*slow_link_notes(summaries), *sample_notes(summaries)]
+        findings += [*link_notes(summaries), *sample_notes(summaries)]
         if compared := comparison(summaries):
             findings.append(f"In {grid[0].scenario}: {'; '.join(compared)}.")
         plots += _plots(grid)

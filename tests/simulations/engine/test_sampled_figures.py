@@ -2,8 +2,16 @@
 
 from dataclasses import replace
 
+import pytest
+
 from simulations.engine.measurement_text import text_rows
-from simulations.engine.measurements import CatchUp, Congestion, Measurements, WriteResult
+from simulations.engine.measurements import (
+    CatchUp,
+    Congestion,
+    FaultSpan,
+    Measurements,
+    WriteResult,
+)
 from simulations.engine.runs.figures import values_of
 from simulations.engine.scopes import PRIVATE, SHARED
 
@@ -38,8 +46,25 @@ def test_only_shared_writes_are_timed():
     assert timed == {"shared delivery to 90% of holders": "p50 5 ms (40 timed)"}
 
 
-def test_limited_links_have_a_verdict_and_no_delivery_times():
-    figures = replace(SAMPLED, congestion=Congestion(0.95, 1, 0)).to_plain()
-    assert figures["congestion"] == {"is_too_slow": True}
+def test_limited_links_have_their_use_and_neither_delivery_times_nor_traffic():
+    measured = replace(SAMPLED, bytes_per_node={"node": 1})
+    figures = replace(measured, congestion=Congestion(0.95, 1, 0)).to_plain()
+    assert figures["congestion"] == {"is_too_slow": True, "busiest_link_percent": 95}
     assert not [key for key in values_of(figures) if "delivery" in key]
-    assert dict(text_rows(figures))["time to catch up"] == "left out by whole_cells"
+    assert "bytes_per_node" in measured.to_plain().keys() - figures.keys()
+    assert dict(text_rows(figures))["busiest link"] == "in use for 95% of the inject phase"
+
+
+@pytest.mark.parametrize(
+    ("faults", "writes", "text"),
+    [
+        (["partition: c"], SHARED_WRITES, "p50 2 s (40 timed)"),
+        (["partition: c"], SHARED_WRITES + PRIVATE_WRITES, "left out by whole_cells"),
+        (["outage: c"], SHARED_WRITES, "left out by whole_cells"),
+        (["partition: c", "loss"], SHARED_WRITES, "left out by whole_cells"),
+    ],
+)
+def test_the_catch_up_has_a_median_only_for_shared_writes_after_partitions(faults, writes, text):
+    spans = [FaultSpan(0, 1_000, name) for name in faults]
+    figures = replace(SAMPLED, faults=spans, writes=writes).to_plain()
+    assert dict(text_rows(figures))["time to catch up"] == text

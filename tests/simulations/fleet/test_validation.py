@@ -57,24 +57,31 @@ def outcome_of(text=SCENARIO, **settings):
     return run(case_of(with_settings(parse(text, "validation"), settings), 1))
 
 
+LONG_PARTITION = {"events.1.fault": "partition", "events.1.for_s": "40", "inject_s": "44"}
+
+
 @pytest.mark.parametrize(
-    "settings",
+    ("settings", "printed"),
     [
-        {},
+        ({}, {"mean_sent_per_s", "mean_received_per_s", "delivery_to_most_p50_ms"}),
         pytest.param(
-            {"events.1.fault": "partition", "link_mbit_s": "2"}, marks=pytest.mark.release
+            LONG_PARTITION | {"link_mbit_s": "1"},
+            {"catch_up_p50_s", "busiest_link_percent"},
+            marks=pytest.mark.release,
         ),
     ],
+    ids=["outage", "slow link"],
 )
-def test_every_figure_that_the_shortcut_prints_is_within_a_quarter_of_the_whole_run(settings):
+def test_every_figure_that_the_shortcut_prints_is_within_a_quarter_of_the_whole_run(
+    settings, printed
+):
     outcomes = [outcome_of(SMALL, whole_cells=count, **settings) for count in "01"]
     assert not any(outcome.violations for outcome in outcomes)
     whole, short = (values_of(outcome.to_plain()["measurements"]) for outcome in outcomes)
     assert short == pytest.approx({key: whole[key] for key in short}, rel=0.25)
     assert short["writes_refused"] == whole["writes_refused"]
-    assert {"mean_sent_per_s", "mean_received_per_s"} <= set(short)
-    assert ("delivery_to_most_p50_ms" in short) == ("link_mbit_s" not in settings)
-    assert {"catch_up_p50_s", "converged_s", "peak_sent_per_s"} <= set(whole) - set(short)
+    assert set(short) >= printed
+    assert {"catch_up_max_s", "converged_s", "peak_sent_per_s"} <= set(whole) - set(short)
 
 
 def test_a_seed_repeats_and_the_outcome_says_what_was_run():
