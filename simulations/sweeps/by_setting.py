@@ -22,7 +22,7 @@ SIDE_BY_SIDE_MAX: Final = 4
 COMPARED: Final = (
     *("writes_refused", "never_delivered", "delivery_to_most_p50_ms", "delivery_max_ms"),
     *("catch_up_p50_s", "catch_up_p90_s", "catch_up_max_s", "false_deaths", "converged_s"),
-    *("mean_sent_per_s", "peak_sent_per_s"),
+    *("busiest_link_percent", "mean_sent_per_s", "peak_sent_per_s"),
 )
 """The figures by which a summary compares the combinations."""
 SIMILAR_RATIO: Final = 0.9
@@ -225,6 +225,7 @@ def sample_notes(groups: Sequence[SettingSummary]) -> list[str]:
 def link_notes(groups: Sequence[SettingSummary]) -> list[str]:
     """For each group with limited links, whether they carried the load."""
     notes = []
+    has_passed = False
     for group in groups:
         label = _label(group, _varied_keys(groups))
         of_all = f"of {len(group.seeds)} seeds" + (label and f" with {label}")
@@ -233,6 +234,9 @@ def link_notes(groups: Sequence[SettingSummary]) -> list[str]:
             notes.append(f"The links were too slow for the load in {slow_count} {of_all}.")
         elif loads and not group.failed:
             notes.append(f"The links carried the load in {len(loads)} {of_all}.")
+            has_passed = True
+    if has_passed:
+        notes.append("Real nodes send more, so plan for twice the slowest speed that passes.")
     return notes
 
 

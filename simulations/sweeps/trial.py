@@ -360,7 +360,7 @@ class Outcome:
             "faults": self.faults,
             "event_count": self.event_count,
             "virtual_us": self.virtual_us,
-            "converged_us": self.converged_us,
+            "converged_us": None if "nodes_run" in self.shape else self.converged_us,
             "cpu_s": round(self.cpu_s, 4),
             "traffic": self.traffic,
             "shape": self.shape,

@@ -78,7 +78,7 @@ PROMISES: Final[dict[str, str]] = {
     "P20": "what another organisation writes never makes a private read or write fail",
     "G1": "the governance log is linearizable, and recovers when the faults end",
     "G2": "garbage is collected without losing or reviving data, and no lifetime cap is reached",
-    "M1": "a live, reachable node is not declared dead",
+    "M1": "after the faults, every node sees the running members as alive",
     "H1": "after healing, the overlay joins up and writes are accepted again",
     "H2": "after healing, traffic returns to its idle level, and no work was multiplied",
     "H3": "a ready node serves current data or warns, and its findings match its refusals",

@@ -12,7 +12,6 @@ from ...engine.runs.rows import Result, Results
 from .pages import Section, Table, counted
 from .plots import BLOCKS, COLOURS, DASHED, LINE, Chart, Point, Series, stacked_svg
 from .sweep_groups import Group, groups_of
-from .sweeps import SWEEP_COMMAND
 from .timelines import TIMELINES_MAX, X_LABEL
 
 _COLUMN_WIDTH: Final = 0.6
@@ -35,7 +34,7 @@ def links(results: Results) -> Section:
         about="What a running node sends and receives. A mean covers the inject phase. A peak is "
         "the busiest second of any one node, and also covers the recovery. Each combination of "
         "settings shows its seed with the highest peak.",
-        command=SWEEP_COMMAND,
+        command="hive simulate run worldwide --to DIR",
         used=rows,
         headline=f"The highest peak of a node was {kilobytes(highest)} kB/s."
         if highest

@@ -188,12 +188,12 @@ def promises(results: Results) -> Section:
         title="Guarantees",
         key="Promises",
         about=(
-            "Invariant checks on simulations of full peers. These runs say nothing about a "
+            "Invariant checks on simulations of peers. These runs say nothing about a "
             "guarantee that they never exercised."
         ),
         command=SWEEP_COMMAND,
         used=[*used, *(row for row in dead if row not in used)],
-        headline=f"{violated or 'No violation'} in {counted(len(used), 'run')} of full peers; "
+        headline=f"{violated or 'No violation'} in {counted(len(used), 'run')} of peers; "
         f"{exercised} of {len(PROMISES)} guarantees exercised.",
         failures=failures,
         tables=tables,

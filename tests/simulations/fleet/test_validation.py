@@ -81,6 +81,7 @@ def test_every_figure_that_the_shortcut_prints_is_within_a_quarter_of_the_whole_
     assert short == pytest.approx({key: whole[key] for key in short}, rel=0.25)
     assert short["writes_refused"] == whole["writes_refused"]
     assert set(short) >= printed
+    assert outcomes[1].to_plain()["converged_us"] is None
     assert {"catch_up_max_s", "converged_s", "peak_sent_per_s"} <= set(whole) - set(short)
 
 

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from simulations.sweeps.by_setting import SettingSummary
+from simulations.sweeps.by_setting import SettingSummary, link_notes
 
 
 def test_a_setting_counts_each_failed_seed_once_and_no_repeat_in_its_figures() -> None:
@@ -18,3 +18,21 @@ def test_a_setting_counts_each_failed_seed_once_and_no_repeat_in_its_figures() -
         group.add(row)
     assert group.cells() == ["4", "3", "1", "3", "0.3", "1"]
     assert SettingSummary({}).cells() == ["0", "0", "–", "–", "–", "–"]
+
+
+def speed(mbit_s, *, is_too_slow=False, violations=()):
+    group = SettingSummary({"link_mbit_s": mbit_s})
+    measurements = {"congestion": {"is_too_slow": is_too_slow}}
+    row = {"seed": 0, "digest": "a", "violations": violations, "cpu_s": 1}
+    group.add(row | {"measurements": measurements})
+    return group
+
+
+def test_a_speed_passes_only_if_no_link_was_saturated_and_no_seed_failed():
+    failing = [speed("1", is_too_slow=True), speed("2", violations=["P9"])]
+    too_slow = "The links were too slow for the load in 1 of 1 seeds with link_mbit_s=1."
+    assert link_notes(failing) == [too_slow]
+    assert link_notes([*failing, speed("8")])[:2] == [
+        too_slow,
+        "The links carried the load in 1 of 1 seeds with link_mbit_s=8.",
+    ]
