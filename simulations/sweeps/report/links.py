@@ -12,6 +12,7 @@ from ...engine.runs.rows import Result, Results
 from .pages import Section, Table, counted
 from .plots import BLOCKS, COLOURS, DASHED, LINE, Chart, Point, Series, stacked_svg
 from .sweep_groups import Group, groups_of
+from .sweeps import SWEEP_COMMAND
 from .timelines import TIMELINES_MAX, X_LABEL
 
 _COLUMN_WIDTH: Final = 0.6
@@ -34,7 +35,7 @@ def links(results: Results) -> Section:
         about="What a running node sends and receives. A mean covers the inject phase. A peak is "
         "the busiest second of any one node, and also covers the recovery. Each combination of "
         "settings shows its seed with the highest peak.",
-        command="hive simulate run worldwide --to DIR",
+        command=SWEEP_COMMAND,
         used=rows,
         headline=f"The highest peak of a node was {kilobytes(highest)} kB/s."
         if highest
