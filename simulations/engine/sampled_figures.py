@@ -4,8 +4,9 @@ Each was within 25% of a whole run in the comparison of docs/simulate/large.md. 
 listed here is left out, so a new one is printed only after it has been compared too.
 
 A maximum over some nodes is no estimate of the maximum over all. That rules out peaks, the time
-until the last holder has a write, and the time until the last node agrees. The busiest link is the
-exception, because it is a super-peer's, and all super-peers run.
+until the last holder has a write, and the time until the last node agrees. It also rules out the
+busiest link, although all super-peers run: absent nodes would add their handshakes and lookups. So
+a sample can show that a link is too slow, but not that it is enough.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ _ALWAYS: Final = r"""
     | \.delivery\.never_delivered
     | \.catch_up\.(timed | unfinished)$
     | ^\.recoveries\.(fault | ended_s)$
-    | ^\.congestion\.(is_too_slow | busiest_link_percent)$
+    | ^\.congestion\.is_too_slow$
     | ^\.timeline\.(step_s$ | faults\. | intervals\.at_s$)
 """
 """Matches the path of a figure in JSON, such as `.congestion.is_too_slow`."""

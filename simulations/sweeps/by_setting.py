@@ -232,6 +232,11 @@ def link_notes(groups: Sequence[SettingSummary]) -> list[str]:
         loads = [each["congestion"] for each in group.records.values() if "congestion" in each]
         if slow_count := sum(load["is_too_slow"] for load in loads):
             notes.append(f"The links were too slow for the load in {slow_count} {of_all}.")
+        elif loads and group.sample:
+            notes.append(
+                f"No link was too slow in {len(loads)} {of_all}, but absent nodes would add load: "
+                "only a whole run shows that a speed is enough."
+            )
         elif loads and not group.failed:
             notes.append(f"The links carried the load in {len(loads)} {of_all}.")
             has_passed = True

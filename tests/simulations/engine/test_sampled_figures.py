@@ -46,13 +46,13 @@ def test_only_shared_writes_are_timed():
     assert timed == {"shared delivery to 90% of holders": "p50 5 ms (40 timed)"}
 
 
-def test_limited_links_have_their_use_and_neither_delivery_times_nor_traffic():
+def test_limited_links_have_a_verdict_and_neither_delivery_times_nor_traffic():
     measured = replace(SAMPLED, bytes_per_node={"node": 1})
     figures = replace(measured, congestion=Congestion(0.95, 1, 0)).to_plain()
-    assert figures["congestion"] == {"is_too_slow": True, "busiest_link_percent": 95}
+    assert figures["congestion"] == {"is_too_slow": True}
     assert not [key for key in values_of(figures) if "delivery" in key]
     assert "bytes_per_node" in measured.to_plain().keys() - figures.keys()
-    assert dict(text_rows(figures))["busiest link"] == "in use for 95% of the inject phase"
+    assert "too slow" in dict(text_rows(figures))["links"]
 
 
 @pytest.mark.parametrize(

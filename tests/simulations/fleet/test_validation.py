@@ -66,7 +66,7 @@ LONG_PARTITION = {"events.1.fault": "partition", "events.1.for_s": "40", "inject
         ({}, {"mean_sent_per_s", "mean_received_per_s", "delivery_to_most_p50_ms"}),
         pytest.param(
             LONG_PARTITION | {"link_mbit_s": "1"},
-            {"catch_up_p50_s", "busiest_link_percent"},
+            {"catch_up_p50_s"},
             marks=pytest.mark.release,
         ),
     ],

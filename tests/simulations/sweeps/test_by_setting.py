@@ -20,11 +20,11 @@ def test_a_setting_counts_each_failed_seed_once_and_no_repeat_in_its_figures() -
     assert SettingSummary({}).cells() == ["0", "0", "–", "–", "–", "–"]
 
 
-def speed(mbit_s, *, is_too_slow=False, violations=()):
+def speed(mbit_s, *, is_too_slow=False, violations=(), shape=None):
     group = SettingSummary({"link_mbit_s": mbit_s})
     measurements = {"congestion": {"is_too_slow": is_too_slow}}
     row = {"seed": 0, "digest": "a", "violations": violations, "cpu_s": 1}
-    group.add(row | {"measurements": measurements})
+    group.add(row | {"measurements": measurements, "shape": shape or {}})
     return group
 
 
@@ -36,3 +36,9 @@ def test_a_speed_passes_only_if_no_link_was_saturated_and_no_seed_failed():
         too_slow,
         "The links carried the load in 1 of 1 seeds with link_mbit_s=8.",
     ]
+
+
+def test_a_sample_never_says_that_a_speed_is_enough():
+    sample = speed("8", shape={"nodes": 1_000, "nodes_run": 156, "cells": 20, "whole_cells": 2})
+    (note,) = link_notes([sample])
+    assert "only a whole run shows that a speed is enough" in note
