@@ -75,7 +75,7 @@ class Congestion:
         self._catching_up_until.put(namespace, now_us + LINGER_US)
 
     def is_catching_up(self, namespace: str, now_us: int) -> bool:
-        """Whether reconciliation has just brought such a delta of the namespace."""
+        """Whether a delta of the namespace that is too old for a push was just fetched."""
         return now_us < (self._catching_up_until.get(namespace) or 0)
 
     def load(self, now_us: int) -> Load:
