@@ -169,7 +169,8 @@ def _copies_warning(allowed: Sequence[str], denied: Sequence[str]) -> str:
 
 
 def _places(entries: Iterable[SubjectEntry]) -> str:
-    return ", ".join(f"{name} ({count})" for name, count in Counter(map(_place, entries)).items())
+    counts = Counter(map(_place, entries))
+    return ", ".join(f"{name} ({count})" for name, count in sorted(counts.items()))
 
 
 def _place(entry: SubjectEntry) -> str:

@@ -106,7 +106,7 @@ def test_a_scope_goes_with_its_graph_and_a_namespace_reports_it(hive, space):
     assert not hive.subject_find(term="bo", prefix=space)["entries"]
     done = hive.forget_matching(namespace=space, links=False)
     assert sorted(x["kind"] for x in done["left"]) == ["entity", "invalidate", "link", "link"]
-    assert "links (2), entities (1)" in done["warnings"][0]
+    assert "entities (1), links (2)" in done["warnings"][0]
 
 
 def test_a_forget_by_id_or_key_reports_what_refers_to_the_memory(hive, space):

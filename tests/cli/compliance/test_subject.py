@@ -44,7 +44,7 @@ def test_forget_by_text_says_what_it_left_and_subject_erase_removes_it(laptop, t
     said = laptop.type("forget", "--contains", f"{NAME} ordered", "--yes").stderr
     assert "leaves the text" not in said
     said = laptop.type("forget", "--contains", NAME, "--dry-run").stderr
-    assert "earlier versions (1), metadata (1), links (1)" in said
+    assert "earlier versions (1), links (1), metadata (1)" in said
 
     file = tmp_path / "anna.json"
     assert (
