@@ -8,6 +8,7 @@ import os
 import pty
 import socket
 import subprocess
+import termios
 import threading
 from contextlib import suppress
 
@@ -52,8 +53,10 @@ def prepare():
 
 class Terminal:
     def __init__(self, model):
-        self._model, self.screen = model, b""
+        self._model = model
+        self.screen = bytearray()
         self._keyboard, device = pty.openpty()
+        termios.tcsetwinsize(device, (50, 400))  # so that no typed path wraps
         variables = {"ANTHROPIC_BASE_URL": model.url, "ANTHROPIC_API_KEY": "none", "TERM": "xterm"}
         variables |= {"CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1", "DISABLE_TELEMETRY": "1"}
         variables["CLAUDE_CODE_TMPDIR"] = str(HOME)
@@ -66,7 +69,7 @@ class Terminal:
     def _read(self):
         with suppress(OSError):
             while True:
-                self.screen += os.read(self._keyboard, 65_536)
+                self.screen.extend(os.read(self._keyboard, 65_536))
 
     def count(self, event):
         log = HOME / "events"
@@ -80,9 +83,10 @@ class Terminal:
             raise
 
     def type(self, text, until):
-        self.screen = b""
+        self.screen.clear()
         os.write(self._keyboard, text.encode())
-        self.wait(lambda: text.split()[0].lstrip("/").encode() in self.screen)
+        # An Enter that the program reads together with the text is a line break in pasted text.
+        self.wait(lambda: text.split()[-1].lstrip("/").encode() in self.screen)
         os.write(self._keyboard, b"\r")
         self.wait(until)
 
