@@ -106,7 +106,7 @@ def test_demo_passes_from_a_wheel_and_keeps_a_working_federation(install, wheel,
 
 
 @pytest.mark.release
-def test_uv_installs_a_working_mcp_server_from_a_git_url(repository, tmp_path, monkeypatch):
+def test_the_demo_and_the_mcp_server_work_from_a_git_url(repository, tmp_path, monkeypatch):
     for name in ("UV_TOOL_DIR", "UV_TOOL_BIN_DIR", "HIVE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
     # pip has compiled hnswlib for the test above, so uv need not do it again.
@@ -114,6 +114,7 @@ def test_uv_installs_a_working_mcp_server_from_a_git_url(repository, tmp_path, m
     monkeypatch.setenv("UV_FIND_LINKS", str(tmp_path))
     run(*UV, "tool", "install", "--python", sys.executable, f"git+{repository.as_uri()}")
     hive = tmp_path / "UV_TOOL_BIN_DIR/hive"
+    run(hive, "demo", cwd=tmp_path)
     env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     server = StdioServerParameters(command=str(hive), args=["mcp"], env=env, cwd=tmp_path)
 
